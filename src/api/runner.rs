@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::{Error, ErrorKind};
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::schema::{RunResult, Warning};
 use crate::config::workload::Workload;
 use crate::harness::deployment::kafka::Jars;
 use crate::harness::runner::progress::Progress;
@@ -100,7 +100,7 @@ impl Runner {
         let (updates, _) = crossbeam::channel::unbounded();
         let mut result = run::run(&settings, &self.stop, &mut Progress::new(updates, false))
             .map_err(Error::wrap(ErrorKind::Run))?;
-        result.warnings.push(origin);
+        result.warnings.push(Warning::background(origin));
         Ok(result)
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use super::{Error, ErrorKind, Runner};
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::schema::{RunResult, Warning};
 use crate::analysis::results::time;
 use crate::config::units::show_duration;
 use crate::studies::shared::request::{Options, Request};
@@ -70,7 +70,7 @@ impl Runner {
                 false => refused("too small for one measurement on this machine"),
             }));
         }
-        survey.results.iter_mut().for_each(|result| result.warnings.push(origin.clone()));
+        survey.results.iter_mut().for_each(|result| result.warnings.push(Warning::background(&origin)));
         Ok(SurveyResult { survey, workloads: outcome.workloads, error })
     }
 }

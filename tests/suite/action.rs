@@ -329,7 +329,7 @@ fn a_regression_fails_on_its_machine_until_it_is_accepted() {
     let repository = Repository::new();
     let (base, mut slow) = (scaled(1.0, 0.002), scaled(2.0, 0.002));
     let mut elsewhere = slow.clone();
-    elsewhere.environment["cpu"]["model"] = "another".into();
+    elsewhere.environment.cpu.model = "another".into();
     repository.replay("push", &base, &[]).ends(0, "not-compared");
     repository.replay("push", &elsewhere, &[]).ends(0, "not-compared");
     repository.replay("pull_request", &scaled(1.0, 0.2), &[]).ends(0, "inconclusive");

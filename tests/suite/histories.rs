@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use ackmark::internals::measure::environment::Fact;
 use ackmark::internals::results::folder;
 use ackmark::internals::results::schema::RunResult;
 use serde_json::{Value, json};
@@ -81,8 +82,8 @@ fn a_run_that_compared_nothing_fails_by_the_strict_flags_and_is_recorded() {
     let usual = scaled(1.0, 0.002);
     let (mut lingering, mut elsewhere, mut moved) = (usual.clone(), usual.clone(), usual.clone());
     lingering.workload.load.insert("linger".to_owned(), json!("5ms"));
-    elsewhere.environment["cpu"]["model"] = json!("another");
-    moved.environment["cluster"] = json!({"bootstrap": "localhost:1"});
+    elsewhere.environment.cpu.model = "another".into();
+    moved.environment.cluster = Fact::from_json(json!({"bootstrap": "localhost:1"}));
     let results = [&usual, &lingering, &elsewhere, &moved, &usual];
     for (flag, expected) in [
         ("--details", [0, 0, 0, 0, 0]),

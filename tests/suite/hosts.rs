@@ -271,10 +271,11 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
     assert!(report.contains("round trips: load generator to broker 2"), "{report}");
 
     assert!(report.contains("3 hosts of ") && report.contains("; load generator on "), "{report}");
-    assert_eq!(result.environment["hosts"][2]["address"], "10.99.0.3");
-    let directory = result.environment["filesystem"]["directory"].as_str().unwrap();
+    let environment = result.environment.to_json();
+assert_eq!(environment["hosts"][2]["address"], "10.99.0.3");
+    let directory = environment["filesystem"]["directory"].as_str().unwrap();
     assert!(directory.ends_with("disk 1"), "{directory}");
-    let directories = result.environment["data_directories"].as_array().unwrap();
+    let directories = environment["data_directories"].as_array().unwrap();
     let nodes: Vec<_> = directories.iter().map(|it| &it["nodes"][0]).collect();
     assert_eq!(nodes, ["broker-1", "controller", "broker-2", "broker-3"]);
     let devices = if directories[0]["device"] == "unknown" { 0 } else { HOSTS.len() };
@@ -338,10 +339,10 @@ fn a_lost_connection_is_named_and_costs_only_its_repeat() {
     let reason = cell.status_reason.as_deref().unwrap_or_default();
     assert!(reason.contains("broker-2 lost the connection to its host 10.99.0.2"), "{reason}");
     assert_eq!(cell.repeats.last().map(|it| it.status), Some(Status::Complete));
-    let has_device = result.environment["device"] != "unknown";
+    let has_device = result.environment.device.to_json() != "unknown";
     assert_eq!(cell.devices.len(), if has_device { HOSTS.len() } else { 0 });
     let restored = "monitor on 10.99.0.3 was lost and restored";
-    assert!(result.warnings.iter().any(|it| it.contains(restored)), "{:?}", result.warnings);
+    assert!(result.warnings.iter().any(|it| it.to_string().contains(restored)), "{:?}", result.warnings);
     lab.wait("end of the data", || lab.left().is_empty());
 }
 

@@ -8,7 +8,7 @@ use ackmark::internals::report::html::{self, Source};
 use ackmark::internals::report::terminal;
 use ackmark::internals::results::folder;
 use ackmark::internals::results::isr::{AroundStalls, Interval, Isr, Partition, Stalls};
-use ackmark::internals::results::schema::{Cell, RunResult};
+use ackmark::internals::results::schema::{Cell, RunResult, Warning};
 use expect_test::expect_file;
 use serde_json::Value;
 
@@ -205,7 +205,7 @@ fn what_a_result_says_cannot_become_markup() {
     let mut result = paced();
     let hostile = "<script>alert(1)</script>\" onload=\"x";
     result.workload.name = hostile.to_owned();
-    result.warnings.push(hostile.to_owned());
+    result.warnings.push(Warning::background(hostile));
     result.cells[0].name = hostile.to_owned();
     result.cells[0].factors.durability = hostile.to_owned();
     result.cells[0].guarantee = hostile.to_owned();

@@ -111,7 +111,7 @@ fn a_cluster_behind_tls_is_measured_and_asked() {
     let stored = fs::read_dir(out.join("t")).unwrap().next().unwrap().unwrap();
     let result = folder::load(&stored.path()).unwrap_or_else(|error| panic!("{error}"));
     assert!(result.cells[0].latency.acknowledged.count > 0);
-    assert!(result.warnings.iter().any(|warning| warning.contains("encrypted")));
+    assert!(result.warnings.iter().any(|warning| warning.to_string().contains("encrypted")));
 
     let output = brokers(&bootstrap, &["--tls-ca", ca]);
     assert!(output.status.success() && !output.stdout.is_empty(), "{output:?}");

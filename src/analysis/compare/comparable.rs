@@ -13,7 +13,6 @@ use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, Factors, RunResult, Samples};
 pub(crate) use crate::runtime::measure::machine::differences;
 
-use super::cluster::Cluster;
 
 /// The load settings that may differ between comparable results, because they do not change what is
 /// measured.
@@ -81,17 +80,19 @@ impl fmt::Display for Obstacle {
 pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let mut found = Vec::new();
     let mut add = |kind, what| found.push(Obstacle { kind, what });
-    for (key, base, new) in differences(&machine(&base.environment), &machine(&new.environment)) {
+    let machines = [base, new].map(|result| result.environment.machine_facts());
+    for (key, base, new) in differences(&machines[0], &machines[1]) {
         add(Kind::Environment, format!("{key} is {base} in BASE and {new} in NEW"));
     }
-    let clusters = [base, new].map(Cluster::of);
+    let clusters = [base, new].map(|result| result.environment.measured_cluster());
     if !clusters[0].is_same(&clusters[1]) {
         let [base, new] = clusters;
         add(Kind::Environment, format!("the cluster is {base} in BASE and {new} in NEW"));
     }
-    let further = directories(base).iter().zip(directories(new)).zip(1..).skip(1);
+    let directories = [base, new].map(|result| result.environment.data_directories.items());
+    let further = directories[0].iter().zip(directories[1]).zip(1..).skip(1);
     for ((base, new), number) in further {
-        for (key, base, new) in differences(&machine(base), &machine(new)) {
+        for (key, base, new) in differences(&base.machine_facts(), &new.machine_facts()) {
             let what =
                 format!("{key} of data directory {number} is {base} in BASE and {new} in NEW");
             add(Kind::Environment, what);
@@ -191,10 +192,6 @@ pub(crate) fn are_twins(one: &Cell, other: &Cell) -> bool {
     identity(one) == identity(other)
 }
 
-fn directories(result: &RunResult) -> &[Value] {
-    result.environment["data_directories"].as_array().map_or(&[], Vec::as_slice)
-}
-
 /// Counts the cells (combinations of settings) that have one latency sample per batch in `result`,
 /// but one per record in `other`.
 fn by_batch(result: &RunResult, other: &RunResult) -> usize {
@@ -207,12 +204,6 @@ fn by_batch(result: &RunResult, other: &RunResult) -> usize {
                 .any(|twin| are_twins(twin, cell) && counts(twin, Samples::Records))
     };
     result.cells.iter().filter(differs).count()
-}
-
-/// Returns the recorded facts about the machine, by key. [`obstacles`] ignores those that change
-/// from boot to boot.
-pub fn machine(environment: &Value) -> BTreeMap<String, String> {
-    crate::runtime::measure::machine::recorded(environment)
 }
 
 /// Returns, by key, the cluster, load and flush settings that must be equal in comparable results.

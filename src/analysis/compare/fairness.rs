@@ -3,7 +3,6 @@
 
 use crate::analysis::results::observed::keeps_up;
 use crate::analysis::results::schema::{Cell, RunResult};
-use crate::analysis::results::steady::{NOT_LEVEL, STILL_COMPILING};
 
 use super::blocks::complete_repeats;
 
@@ -59,10 +58,8 @@ fn is_saturated(cell: &Cell) -> bool {
 }
 
 fn was_warmed_up(result: &RunResult) -> bool {
-    let ended_early =
-        |warning: &String| warning.contains(NOT_LEVEL) || warning.contains(STILL_COMPILING);
     result.workload.load.get("level_window").is_none_or(|window| window != "0s")
-        && !result.warnings.iter().any(ended_early)
+        && !result.warnings.iter().any(|warning| warning.is_cold_kafka)
 }
 
 fn was_restarted(cell: &Cell) -> bool {

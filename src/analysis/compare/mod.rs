@@ -15,7 +15,6 @@
 pub(crate) mod adapted;
 pub mod blocks;
 pub(crate) mod capacity;
-pub(crate) mod cluster;
 pub mod comparable;
 mod fairness;
 pub mod gate;

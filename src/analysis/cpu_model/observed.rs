@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::analysis::compare::comparable::{differences, machine};
+use crate::analysis::compare::comparable::differences;
 use crate::analysis::results::schema::{Cell, Factors, Repeat, RunResult, Status};
 use crate::config::keys::factor::Factor;
 use crate::config::keys::replication::factors::FACTORS;
@@ -112,11 +112,11 @@ pub fn groups(results: &[RunResult]) -> Result<Vec<Group>, UnfitError> {
         if let Some(first) = results.first() {
             belong_together(first, result)?;
         }
-        let value = &result.environment["effective_cpus"];
+        let value = &result.environment.effective_cpus;
         let workload = || result.workload.name.clone();
-        let cpus = value.as_f64().filter(|cpus| *cpus > 0.0);
+        let cpus = value.copied().filter(|cpus| *cpus > 0.0);
         let cpus =
-            cpus.ok_or_else(|| UnfitError::Cpus { workload: workload(), value: value.clone() })?;
+            cpus.ok_or_else(|| UnfitError::Cpus { workload: workload(), value: value.to_json() })?;
         let mut is_used = false;
         for cell in &result.cells {
             let Some(load) = load(result, cell) else { continue };
@@ -193,7 +193,7 @@ fn belong_together(first: &RunResult, other: &RunResult) -> Result<(), UnfitErro
         let cluster = CLUSTER_KEYS.iter().filter_map(|key| {
             Some((format!("cluster.{key}"), result.workload.cluster.get(*key)?.to_string()))
         });
-        machine(&result.environment).into_iter().chain(cluster).collect()
+        result.environment.machine_facts().into_iter().chain(cluster).collect()
     };
     let (one, two) = (facts(first), facts(other));
     let differs = differences(&one, &two)

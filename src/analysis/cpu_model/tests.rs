@@ -10,6 +10,7 @@ use super::load::{KEYS, Load, setting};
 use super::observed::{Group, groups};
 use super::trial::{Prediction, bars, predictions};
 use super::{terms::TERMS, text};
+use crate::runtime::measure::environment::Fact;
 use crate::analysis::results::schema::{Cell, Node, RunResult};
 
 const STORED: &str =
@@ -207,12 +208,12 @@ fn results_that_cannot_be_used_are_refused_in_words() {
     assert!(refusal(&[stored]).starts_with("paced: no cell has CPU usage at a known rate"));
 
     let mut other = good.clone();
-    other.environment["cpu"]["model"] = "another".into();
+    other.environment.cpu.model = "another".into();
     let words = refusal(&[good.clone(), other]);
     assert!(words.contains("cpu.model is") && words.ends_with("and another"), "{words}");
 
     let mut unknown = good;
-    unknown.environment["effective_cpus"] = "unknown".into();
+    unknown.environment.effective_cpus = Fact::from_json("unknown".into());
     assert!(refusal(&[unknown]).contains("environment.effective_cpus is \"unknown\""));
 }
 

@@ -4,10 +4,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::runtime::measure::environment::{Cluster, RecordedEnvironment};
 use crate::analysis::compare::blocks::{
     BlockError, Blocks, Endpoint, complete_repeats, per_repeat,
 };
-use crate::analysis::compare::cluster::Cluster;
 use crate::analysis::compare::comparable;
 use crate::analysis::compare::{method, outages};
 use crate::analysis::results::added_settings;
@@ -117,8 +117,8 @@ impl Entry {
         if cells.is_empty() {
             return Err(EntryError::Empty);
         }
-        let mut machine = comparable::machine(&result.environment);
-        let cluster = Some(Cluster::of(result)).filter(Cluster::is_external);
+        let mut machine = result.environment.machine_facts();
+        let cluster = Some(result.environment.measured_cluster()).filter(Cluster::is_external);
         machine.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.to_string())));
         Ok(Entry {
             history_version: HISTORY_VERSION,
@@ -126,7 +126,7 @@ impl Entry {
             started_at: result.started_at.clone(),
             commit: commit.to_owned(),
             version: result.tool.version.clone(),
-            fingerprint: text(&result.environment["fingerprint"]),
+            fingerprint: result.environment.fingerprint.to_string(),
             machine: digest(&machine),
             machine_name: machine_name(&result.environment),
             workload: result.workload.name.clone(),
@@ -213,23 +213,15 @@ fn settings(result: &RunResult, cell: &Cell) -> String {
 }
 
 /// Describes the machine, as in `AMD EPYC, 2 CPUs, Linux 6.18, ext4 on vda`.
-fn machine_name(environment: &Value) -> String {
+fn machine_name(environment: &RecordedEnvironment) -> String {
     format!(
         "{}, {} CPUs, Linux {}, {} on {}",
-        text(&environment["cpu"]["model"]),
-        text(&environment["cpu"]["online_count"]),
-        text(&environment["kernel"]["release"]),
-        text(&environment["filesystem"]["kind"]),
-        text(&environment["device"]["name"])
+        environment.cpu.model,
+        environment.cpu.online_count,
+        environment.kernel.release,
+        environment.filesystem.kind,
+        environment.device.name
     )
-}
-
-fn text(value: &Value) -> String {
-    match value {
-        Value::Null => "unknown".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
 }
 
 #[cfg(test)]

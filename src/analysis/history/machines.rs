@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::analysis::compare::cluster::Cluster;
+use crate::runtime::measure::environment::Cluster;
 use crate::runtime::measure::machine::{
     DEVICE_NAME, FORMERLY_UNKNOWN, Facts, MEMORY, UNKNOWN, device_kind, differences,
 };

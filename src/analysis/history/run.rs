@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::runtime::measure::environment::Cluster;
 use crate::analysis::compare::blocks::complete_repeats;
-use crate::analysis::compare::cluster::Cluster;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::upgrade::{Excuse, Load};
 use crate::analysis::compare::{adapted, steal, upgrade};
@@ -13,7 +13,7 @@ use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::sent_load::SentLoad;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
-use crate::runtime::measure::machine::{self, Facts};
+use crate::runtime::measure::machine::Facts;
 
 use super::entry::{Entry, EntryCell, EntryError, Figure, recorded_cells};
 use super::machines::digest;
@@ -92,8 +92,8 @@ impl Run {
     pub(crate) fn new(result: &RunResult, commit: &str) -> Result<Run, EntryError> {
         let repeats = result.cells.iter().map(|cell| complete_repeats(cell).count());
         Ok(Run {
-            machine_facts: machine::recorded(&result.environment),
-            cluster: Some(Cluster::of(result)),
+            machine_facts: result.environment.machine_facts(),
+            cluster: Some(result.environment.measured_cluster()),
             repeats: repeats.filter(|count| *count > 1).min(),
             workload_settings: settings::of(result),
             build_digest: Some(settings::build_digest(result)),

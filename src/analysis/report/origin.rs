@@ -1,15 +1,14 @@
 //! Describes in one line where a result was measured.
 
-use serde_json::Value;
 
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::schema::{RecordedEnvironment, RunResult};
 
 /// Describes the processor, kernel, file system, device and build, with `unknown` for whatever the
 /// result lacks. For a run with `--hosts`, describes each kind of host and then the load
 /// generator's processor.
 pub fn host(result: &RunResult) -> String {
     let environment = &result.environment;
-    let machines = match environment["hosts"].as_array() {
+    let machines = match environment.hosts.get() {
         None => machine(environment),
         Some(hosts) => {
             let all: Vec<_> = hosts.iter().map(machine).collect();
@@ -22,27 +21,18 @@ pub fn host(result: &RunResult) -> String {
             format!(
                 "{}load generator on {}",
                 kinds.collect::<String>(),
-                processor(&environment["driver"])
+                processor(environment.of_load_generator())
             )
         }
     };
     format!("{machines}, ackmark {} ({})", result.tool.version, result.tool.build)
 }
 
-fn machine(environment: &Value) -> String {
-    let [kernel, filesystem, device] = ["/kernel/release", "/filesystem/kind", "/device/name"]
-        .map(|pointer| fact(environment, pointer));
-    format!("{}, Linux {kernel}, {filesystem} on {device}", processor(environment))
+fn machine(environment: &RecordedEnvironment) -> String {
+    let RecordedEnvironment { kernel, filesystem, device, .. } = environment;
+    format!("{}, Linux {}, {} on {}", processor(environment), kernel.release, filesystem.kind, device.name)
 }
 
-fn processor(environment: &Value) -> String {
-    format!("{}, {} CPUs", fact(environment, "/cpu/model"), fact(environment, "/cpu/allowed_count"))
-}
-
-fn fact(environment: &Value, pointer: &str) -> String {
-    match environment.pointer(pointer) {
-        None | Some(Value::Null) => "unknown".to_owned(),
-        Some(Value::String(text)) => text.clone(),
-        Some(other) => other.to_string(),
-    }
+fn processor(environment: &RecordedEnvironment) -> String {
+    format!("{}, {} CPUs", environment.cpu.model, environment.cpu.allowed_count)
 }

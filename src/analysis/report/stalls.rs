@@ -49,7 +49,7 @@ fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
 /// there were none.
 pub(super) fn section(result: &RunResult) -> Block {
     let cells: Vec<_> = result.cells.iter().map(|cell| (cell.name.as_str(), cell)).collect();
-    let has_other_work = result.environment["other_work"].is_array();
+    let has_other_work = result.environment.other_work.is_recorded();
     Block::section("Stalls", blocks(&cells, RUN_ROWS, has_other_work))
 }
 

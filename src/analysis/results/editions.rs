@@ -17,7 +17,6 @@ impl RunResult {
     /// Appends the cells of `earlier`, the result of an earlier release's definition of the same
     /// workload, and adds each cell's rate to its name.
     pub(crate) fn add_edition(&mut self, earlier: RunResult) {
-        self.add_warnings(earlier.typed_warnings());
         let (current, mut own) = (timing(&self.workload), timing(&earlier.workload));
         own.retain(|key, value| current.get(key) != Some(value));
         if self.status == Status::Complete || earlier.is_interrupted() {
@@ -44,11 +43,7 @@ impl RunResult {
         }
         self.wall_time_s += earlier.wall_time_s;
         self.floors.extend(earlier.floors);
-        for warning in earlier.warnings {
-            if !self.warnings.contains(&warning) {
-                self.warnings.push(warning);
-            }
-        }
+        self.add_warnings(earlier.warnings);
     }
 }
 

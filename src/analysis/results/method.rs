@@ -33,13 +33,6 @@ const WIDENED_RUN: &str = "unbroken run with larger logs";
 /// cluster's own, higher defaults. Release e33e8d28 ignored those defaults.
 const REPLICATED_RUN: &str = "unbroken run with the cluster's default replication";
 
-/// The key in a result's `environment` that holds substitute values for settings. Comparisons and
-/// histories match the result with others by these values, instead of by those that it ran with.
-const SERIES_SETTINGS: &str = "series_settings";
-/// The key in `environment` that is true if a configuration file described the producers.
-const PRODUCER_FILE: &str = "has_producer_file";
-/// The key in `environment` for the topic or the topic settings that the user gave.
-const TOPIC: &str = "topic";
 /// The key in a result's `[load]` for the digest of its sample records, by which results are
 /// matched instead of by the file's path.
 pub(crate) const PAYLOAD_DIGEST: &str = "payload_digest";
@@ -98,8 +91,8 @@ impl RunResult {
     /// `threads` threads and no such producers. The result's `producers` observation marks the
     /// change of method.
     pub(crate) fn continue_series_of_threads(&mut self, threads: u32) {
-        self.environment[SERIES_SETTINGS]["producers"] = Value::Null;
-        self.environment[SERIES_SETTINGS]["threads"] = threads.into();
+        self.environment.set_series_setting("producers", Value::Null);
+        self.environment.set_series_setting("threads", threads.into());
     }
 
     /// Keeps a result whose thread count was derived from its load in the history series of the
@@ -107,7 +100,7 @@ impl RunResult {
     pub(crate) fn continue_series_of_unsized_threads(&mut self, threads: u32) {
         let Some(own) = self.workload.load.get("threads") else { return };
         if *own != threads {
-            self.environment[SERIES_SETTINGS]["threads"] = threads.into();
+            self.environment.set_series_setting("threads", threads.into());
         }
         for cell in &mut self.cells {
             cell.observed.push(Observation::confirmed(
@@ -121,19 +114,19 @@ impl RunResult {
     /// Records the topic's `description`, so that this result is matched only with those that have
     /// the same one.
     pub(crate) fn mark_topic(&mut self, description: String) {
-        self.environment[TOPIC] = description.into();
+        self.environment.topic = description.into();
     }
 
     pub(crate) fn topic(&self) -> Option<&str> {
-        self.environment.get(TOPIC)?.as_str()
+        self.environment.topic.text()
     }
 
     pub(crate) fn mark_producer_file(&mut self) {
-        self.environment[PRODUCER_FILE] = true.into();
+        self.environment.has_producer_file = true.into();
     }
 
     pub(crate) fn has_producer_file(&self) -> bool {
-        self.environment[PRODUCER_FILE] == true
+        self.environment.has_producer_file.is_true()
     }
 
     /// Makes comparisons and histories match this result with others by the values that `other` has
@@ -146,7 +139,7 @@ impl RunResult {
             if let Some(value) = other
                 && own != other
             {
-                self.environment[SERIES_SETTINGS][key] = value.clone();
+                self.environment.set_series_setting(key, value.clone());
                 differs = true;
             }
         }
@@ -159,7 +152,7 @@ impl RunResult {
         match key {
             PAYLOAD_DIGEST => Some(&Value::Null),
             "payload_file" => self.workload.load.get(PAYLOAD_DIGEST),
-            _ => self.environment.get(SERIES_SETTINGS)?.get(key),
+            _ => self.environment.series_settings.get()?.get(key),
         }
     }
 
@@ -177,7 +170,7 @@ impl RunResult {
 
     /// Returns whether the load generator used epoll because its machine denied io_uring.
     pub(crate) fn has_epoll_driver(&self) -> bool {
-        self.environment.get("driver").unwrap_or(&self.environment)["io_uring"]["denied"] == true
+        self.environment.of_load_generator().io_uring.denied.is_true()
     }
 }
 

@@ -2,7 +2,8 @@
 //! [`schema::RunResult`].
 //!
 //! - [`schema`] has the serialised types, which `docs/reference/results.md` describes;
-//!   [`migration`] upgrades older versions.
+//!   [`migration`] upgrades older versions, and `stored` and `stored_warnings` convert the JSON
+//!   of every release to the same types.
 //! - [`described`] records the workload, and [`measured`] turns histograms into a [`schema::Cell`].
 //!   [`isr`], [`group`] and [`traffic`] add ISR changes, rebalances and cross-zone bytes.
 //!   [`sweeps`] and [`knee`] relate cells by rate.
@@ -41,9 +42,10 @@ pub(crate) mod single_values;
 pub mod stalls;
 pub mod steady;
 pub mod storage;
+mod stored;
+pub(crate) mod stored_warnings;
 pub mod sweeps;
 pub mod time;
 pub mod traffic;
-mod typed_warnings;
 mod validity;
 mod warnings;

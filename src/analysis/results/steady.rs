@@ -13,8 +13,8 @@ use super::stalls::{Pauses, Stall};
 use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::write_back::LogWriteBack;
 
-/// A phrase in the warning that Kafka's warm-up ended before its latency had settled. Stored
-/// results are searched for this phrase, so it must not change.
+/// A phrase in the warning that Kafka's warm-up ended before its latency had settled. The
+/// loader recognises the warning by this phrase, so it must not change.
 pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
 /// The phrase that replaces [`NOT_LEVEL`] when only the JVMs' JIT compilers had not finished.
 pub(crate) const STILL_COMPILING: &str = "its JIT compiler was still busy";

@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::cpu::topology::Topology;
 use super::{CpuFacts, Environment, LimitFacts, Warning, filesystem, system_calls, text};
+use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::config::host_limits;
 use crate::runtime::measure::warning;
 
@@ -21,7 +21,7 @@ pub(crate) struct HostFacts {
     /// The installed memory, or the memory limit if that is lower.
     pub(crate) memory_bytes: u64,
     /// The environment, as stored in a result.
-    pub(crate) environment: Value,
+    pub(crate) environment: RecordedEnvironment,
     /// The host's warnings, except those that depend on the build, the number of processes or their
     /// pinning.
     pub(crate) warnings: Vec<warning::Warning>,
@@ -33,7 +33,7 @@ impl HostFacts {
         let mut warnings = environment.warnings(0);
         warnings.retain(|fact| *fact != Warning::DebugBuild && !fact.is_raised_per_directory());
         HostFacts {
-            environment: environment.to_json(),
+            environment: environment.recorded(),
             warnings: warnings.iter().map(Warning::typed).collect(),
             ..HostFacts::size()
         }

@@ -36,9 +36,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::runtime::measure::environment::{DiskIdentity, RecordedEnvironment};
 use crate::runtime::measure::machine;
 
-use device::identity::{self, DiskIdentity};
 use limits::CpuQuota;
 
 pub use contamination::{Contamination, HostSample, StealLevel};
@@ -126,13 +126,18 @@ impl Environment {
         let mut facts = self.facts_json();
         facts["topology"] = cpu::topology::Topology::capture().to_json();
         facts["free_page_reporting"] = balloon::reports_free_pages().into();
-        facts[identity::KEY] = json!(DiskIdentity::of(&self.filesystem.directory));
+        facts["disk"] = json!(DiskIdentity::of(&self.filesystem.directory));
         let members = self.device.as_ref().map(DeviceFacts::pool_members);
         if let Some(members) = members.filter(|members| members.len() > 1) {
             facts["pool_members"] = members.into();
         }
         facts["fingerprint"] = self.fingerprint().into();
         facts
+    }
+
+    /// Returns the facts of [`Environment::to_json`] as a result holds them.
+    pub(crate) fn recorded(&self) -> RecordedEnvironment {
+        self.to_json().into()
     }
 
     fn facts_json(&self) -> Value {

@@ -19,9 +19,6 @@ use super::aftermath::unlimited_free_bytes;
 use super::balloon::reports_free_pages;
 use super::text;
 
-/// The key under which a result's environment has the bytes that were kept.
-pub(crate) const KEY: &str = "warm_memory_bytes";
-
 const STRIDE_BYTES: u64 = 512 << 10;
 /// The bytes that stay allocated in each stride. Larger pages keep one whole page.
 const HELD_BYTES: u64 = 4096;

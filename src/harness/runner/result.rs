@@ -217,7 +217,7 @@ impl Measurements {
         // Warn about this machine's storage only if nodes run on it. With remote hosts or an
         // external cluster, only the load generator runs here.
         if origin.processes > 1 {
-            warnings.extend(storage_facts::warnings(&environment.to_json()));
+            warnings.extend(storage_facts::warnings(&environment.recorded()));
         }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
         let mut placements =
@@ -283,7 +283,7 @@ impl Measurements {
                     })
                     .or_else(|| self.death.clone()),
             },
-            environment: self.devices.added_to(environment.to_json()),
+            environment: self.devices.added_to(environment.recorded()),
             floors: floors.to_json(),
             workload: described::workload(workload),
             sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),

@@ -228,7 +228,7 @@ pub(crate) fn run_on(
     let mut result =
         measurements.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
     if let Some(cluster) = cluster {
-        result.environment["cluster"] = cluster;
+        result.environment.cluster = cluster;
     }
     if let Some(hosts) = hosts {
         remote::describe(&mut result, hosts, &environment, &workload.cluster);

@@ -6,6 +6,7 @@
 //! - `isr` records ISR changes, `around` the latency during and outside them, `failover` the phases
 //!   of a leader loss, [`group`] the pauses of a rebalance, and `traffic` the bytes between
 //!   processes.
+//! - `environment` holds what a result records about its machines.
 //! - `exporter` serves metrics over HTTP, and `threads` starts threads.
 
 pub mod around;
@@ -18,6 +19,7 @@ pub mod clock;
 pub mod clocks;
 pub(crate) mod delay;
 pub mod dues;
+pub mod environment;
 pub(crate) mod evidence;
 pub mod exporter;
 pub mod failover;

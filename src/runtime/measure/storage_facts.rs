@@ -1,85 +1,108 @@
 //! Reads, from the environment that a result recorded, the kernel and mount settings that change
 //! the cost or the guarantees of fsync and of the page cache.
 
-use serde_json::Value;
-
+use super::environment::{Fact, Filesystem, RecordedEnvironment};
 use super::warning::{Severity, Warning};
 
-const EXPIRY: (&str, u64) = ("dirty_expire_centisecs", 3_000);
-const INTERVAL: (&str, u64) = ("dirty_writeback_centisecs", 500);
-const BACKGROUND_RATIO: (&str, u64) = ("dirty_background_ratio", 10);
-const RATIO: (&str, u64) = ("dirty_ratio", 20);
-const BACKGROUND_BYTES: (&str, u64) = ("dirty_background_bytes", 0);
-const BYTES: (&str, u64) = ("dirty_bytes", 0);
-/// The kernel's write-back settings (`vm.*`), each with Linux's default.
-const DEFAULTS: [(&str, u64); 6] =
-    [EXPIRY, INTERVAL, BACKGROUND_RATIO, RATIO, BACKGROUND_BYTES, BYTES];
+/// One of the kernel's write-back settings (`vm.*`).
+#[derive(Clone, Copy)]
+struct Setting {
+    name: &'static str,
+    /// The recorded value, or the default if none was recorded.
+    value: u64,
+    /// Linux's default.
+    default: u64,
+}
 
-fn setting(environment: &Value, (key, default): (&str, u64)) -> u64 {
-    environment["kernel"][key].as_u64().unwrap_or(default)
+struct WriteBack {
+    expiry: Setting,
+    interval: Setting,
+    background_ratio: Setting,
+    ratio: Setting,
+    background_bytes: Setting,
+    bytes: Setting,
+}
+
+impl WriteBack {
+    fn of(environment: &RecordedEnvironment) -> WriteBack {
+        let kernel = &environment.kernel;
+        let setting = |name, recorded: &Fact<u64>, default| Setting {
+            name,
+            value: recorded.copied().unwrap_or(default),
+            default,
+        };
+        WriteBack {
+            expiry: setting("dirty_expire_centisecs", &kernel.dirty_expire_centisecs, 3_000),
+            interval: setting("dirty_writeback_centisecs", &kernel.dirty_writeback_centisecs, 500),
+            background_ratio: setting("dirty_background_ratio", &kernel.dirty_background_ratio, 10),
+            ratio: setting("dirty_ratio", &kernel.dirty_ratio, 20),
+            background_bytes: setting("dirty_background_bytes", &kernel.dirty_background_bytes, 0),
+            bytes: setting("dirty_bytes", &kernel.dirty_bytes, 0),
+        }
+    }
 }
 
 /// Returns the longest time in seconds that a page can stay dirty before the kernel writes it back
 /// because of its age.
-pub(crate) fn dirty_s_max(environment: &Value) -> f64 {
-    match setting(environment, INTERVAL) {
+pub(crate) fn dirty_s_max(environment: &RecordedEnvironment) -> f64 {
+    let vm = WriteBack::of(environment);
+    match vm.interval.value {
         0 => f64::INFINITY,
-        interval => setting(environment, EXPIRY).saturating_add(interval) as f64 / 100.0,
+        interval => vm.expiry.value.saturating_add(interval) as f64 / 100.0,
     }
 }
 
 /// Returns the fewest dirty bytes at which the kernel may start write-back, under either the
 /// `vm.dirty_*` settings in `environment` or Linux's defaults.
-fn dirty_bytes_min(environment: &Value) -> f64 {
-    let sizes =
-        [&environment["kernel"]["memory_bytes"], &environment["limits"]["cgroup_memory_bytes"]];
+fn dirty_bytes_min(environment: &RecordedEnvironment) -> f64 {
+    let vm = WriteBack::of(environment);
+    let sizes = [&environment.kernel.memory_bytes, &environment.limits.cgroup_memory_bytes];
     // The ratios refer to the available memory, which is assumed to be at least half of the total.
     let available =
-        sizes.into_iter().filter_map(Value::as_f64).reduce(f64::min).unwrap_or(0.0) / 2.0;
+        sizes.into_iter().filter_map(Fact::copied).reduce(f64::min).unwrap_or(0.0) / 2.0;
     let of_memory = |percent: u64| available * percent as f64 / 100.0;
-    let threshold = |bytes, ratio| match setting(environment, bytes) {
-        0 => of_memory(setting(environment, ratio)),
+    let threshold = |bytes: Setting, ratio: Setting| match bytes.value {
+        0 => of_memory(ratio.value),
         bytes => bytes as f64,
     };
     // If the background threshold is above the throttling threshold, the kernel starts write-back
     // at half of the latter.
-    threshold(BACKGROUND_BYTES, BACKGROUND_RATIO)
-        .min(threshold(BYTES, RATIO) / 2.0)
-        .min(of_memory(BACKGROUND_RATIO.1))
+    threshold(vm.background_bytes, vm.background_ratio)
+        .min(threshold(vm.bytes, vm.ratio) / 2.0)
+        .min(of_memory(vm.background_ratio.default))
 }
 
 /// Names the write-back settings that are not Linux's defaults, and that could have made a difference
 /// to a run which dirtied `bytes` in `seconds`.
-pub(crate) fn unusual_write_back(environment: &Value, seconds: f64, bytes: f64) -> Option<String> {
-    let has_aged = 100.0 * seconds >= setting(environment, EXPIRY).min(EXPIRY.1) as f64;
+pub(crate) fn unusual_write_back(environment: &RecordedEnvironment, seconds: f64, bytes: f64) -> Option<String> {
+    let vm = WriteBack::of(environment);
+    let has_aged = 100.0 * seconds >= vm.expiry.value.min(vm.expiry.default) as f64;
     let has_filled = bytes >= dirty_bytes_min(environment);
-    let reached = DEFAULTS
-        .into_iter()
-        .filter(|entry| if [EXPIRY, INTERVAL].contains(entry) { has_aged } else { has_filled });
-    let changed = reached.filter_map(|(key, default)| {
-        let value = setting(environment, (key, default));
-        // A ratio reads as zero while the corresponding limit in bytes is set.
-        let is_replaced = value == 0 && key.ends_with("ratio");
-        (value != default && !is_replaced).then(|| format!("vm.{key}={value} (default {default})"))
-    });
-    changed.reduce(|list, next| format!("{list}, {next}"))
+    let of_age = [vm.expiry, vm.interval].into_iter().filter(|_| has_aged);
+    // A ratio reads as zero while the corresponding limit in bytes is set.
+    let ratios = [vm.background_ratio, vm.ratio].into_iter().filter(|ratio| ratio.value != 0);
+    let of_size = ratios.chain([vm.background_bytes, vm.bytes]).filter(|_| has_filled);
+    of_age
+        .chain(of_size)
+        .filter(|setting| setting.value != setting.default)
+        .map(|Setting { name, value, default }| format!("vm.{name}={value} (default {default})"))
+        .reduce(|list, next| format!("{list}, {next}"))
 }
 
-pub(crate) fn missing_journal(environment: &Value) -> Option<String> {
-    let filesystem = &environment["filesystem"];
-    let kind = filesystem["kind"].as_str()?;
-    (filesystem["has_journal"] == false)
+pub(crate) fn missing_journal(environment: &RecordedEnvironment) -> Option<String> {
+    let kind = environment.filesystem.kind.text()?;
+    (environment.filesystem.has_journal.copied() == Some(false))
         .then(|| format!("this {kind} has no journal, which usually makes fsync faster"))
 }
 
-pub(crate) fn free_page_reporting(environment: &Value) -> Option<String> {
-    (environment["free_page_reporting"] == true)
+pub(crate) fn free_page_reporting(environment: &RecordedEnvironment) -> Option<String> {
+    environment.free_page_reporting.is_true()
         .then(|| "the hypervisor takes free memory back, which slows page-cache writes".to_owned())
 }
 
 /// Returns the warnings about a host's settings that change what a durability mode (such as page
 /// cache or fsync) costs.
-pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + use<> {
+pub(crate) fn warnings(environment: &RecordedEnvironment) -> impl Iterator<Item = Warning> + use<> {
     let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY)
         .map(|list| format!("unusual write-back settings can change page-cache latency: {list}"));
     missing_journal(environment)
@@ -89,12 +112,12 @@ pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + u
         .map(Warning::background)
 }
 
-/// Returns the warnings about a data `directory` whose file system makes writes take another path
+/// Returns the warnings about a data directory whose `filesystem` makes writes take another path
 /// than the durability mode names, such as a `sync` or `dax` mount.
-pub(crate) fn directory_warnings(directory: &Value) -> impl Iterator<Item = Warning> + use<> {
-    let synchronous = synchronous_setting(directory)
+pub(crate) fn directory_warnings(filesystem: &Filesystem) -> impl Iterator<Item = Warning> + use<> {
+    let synchronous = synchronous_setting(filesystem)
         .map(|setting| format!("{setting}, so every write waits for the disk, even without fsync"));
-    let uncached = has_option(directory, &["dax", "dax=always"]).then(|| {
+    let uncached = filesystem.has_option( &["dax", "dax=always"]).then(|| {
         "the file system is mounted with `dax`, so no mode uses the page cache".to_owned()
     });
     synchronous.into_iter().chain(uncached).map(|text| Warning::new(Severity::OtherMode, text))
@@ -113,63 +136,52 @@ pub(crate) fn write_through(devices: &[&str]) -> Warning {
     Warning::new(Severity::LessDurable, text)
 }
 
-/// Names the setting by which the file system syncs each write to `directory`, if there is one.
-fn synchronous_setting(directory: &Value) -> Option<&'static str> {
-    if has_option(directory, &["sync"]) {
+/// Names the setting by which the file system syncs each write, if there is one.
+fn synchronous_setting(filesystem: &Filesystem) -> Option<&'static str> {
+    if filesystem.has_option( &["sync"]) {
         Some("the file system is mounted with `sync`")
     } else {
-        (directory["filesystem"]["has_sync_attribute"] == true)
+        filesystem.has_sync_attribute.is_true()
             .then_some("the directory is synchronous (`chattr +S`)")
     }
 }
 
-fn has_option(directory: &Value, names: &[&str]) -> bool {
-    let options = directory["filesystem"]["mount_options"].as_str().unwrap_or_default();
-    options.split(',').any(|option| names.contains(&option))
-}
-
-/// Yields the recorded description of each data directory in `environment`, and last `environment`
-/// itself, whose top-level fields describe the first data directory.
-pub(crate) fn directories(environment: &Value) -> impl Iterator<Item = &Value> {
-    environment["data_directories"].as_array().into_iter().flatten().chain([environment])
-}
-
 /// Whether the file system of a data directory syncs every write.
-pub(crate) fn syncs_every_write(environment: &Value) -> bool {
-    directories(environment).any(|directory| synchronous_setting(directory).is_some())
+pub(crate) fn syncs_every_write(environment: &RecordedEnvironment) -> bool {
+    environment.filesystems().any(|filesystem| synchronous_setting(filesystem).is_some())
 }
 
 /// Whether a data directory is on an overlay that returns from every sync without writing.
-pub(crate) fn ignores_syncs(environment: &Value) -> bool {
-    directories(environment).any(|directory| has_option(directory, &["volatile", "fsync=volatile"]))
+pub(crate) fn ignores_syncs(environment: &RecordedEnvironment) -> bool {
+    environment.filesystems().any(|filesystem| filesystem.has_option( &["volatile", "fsync=volatile"]))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
     #[test]
     fn only_settings_that_were_read_and_differ_from_the_defaults_are_named() {
-        let usual = json!({"kernel": {"dirty_ratio": 20, "dirty_bytes": "unknown"}});
+        let usual = json!({"kernel": {"dirty_ratio": 20, "dirty_bytes": "unknown"}}).into();
         assert_eq!((dirty_s_max(&usual), warnings(&usual).count()), (35.0, 0));
         let tuned = json!({
             "kernel": {"dirty_expire_centisecs": 60_000, "dirty_ratio": 0, "dirty_bytes": 9},
             "filesystem": {"kind": "ext4", "has_journal": false},
-        });
+        }).into();
         assert_eq!((dirty_s_max(&tuned), warnings(&tuned).count()), (605.0, 2));
         assert_eq!(
             unusual_write_back(&tuned, 60.0, 1e9).unwrap(),
             "vm.dirty_expire_centisecs=60000 (default 3000), vm.dirty_bytes=9 (default 0)"
         );
-        assert!(dirty_s_max(&json!({"kernel": {"dirty_writeback_centisecs": 0}})).is_infinite());
+        assert!(dirty_s_max(&json!({"kernel": {"dirty_writeback_centisecs": 0}}).into()).is_infinite());
     }
 
     #[test]
     fn a_write_back_setting_counts_only_if_the_run_could_have_met_it() {
         let is_named = |key: &str, value: u64, seconds, bytes| {
-            let environment = json!({"kernel": {"memory_bytes": 20e9, key: value}});
+            let environment = json!({"kernel": {"memory_bytes": 20e9, key: value}}).into();
             unusual_write_back(&environment, seconds, bytes).is_some()
         };
         for (key, value, short_of, reaching) in [
@@ -186,17 +198,16 @@ mod tests {
 
     #[test]
     fn only_settings_that_change_a_modes_promise_are_warned_of() {
-        let severities = |directory: Value| -> Vec<Severity> {
-            directory_warnings(&directory).map(|warning| warning.severity).collect()
+        let severities = |filesystem: Value| -> Vec<Severity> { directory_warnings(&filesystem.into()).map(|warning| warning.severity).collect()
         };
-        let mounted = |options: &str| severities(json!({"filesystem": {"mount_options": options}}));
+        let mounted = |options: &str| severities(json!({"mount_options": options}));
         for options in ["rw,dirsync", "rw,async", "rw,wsync", "rw,dax=never", "discard=async"] {
             assert_eq!(mounted(options), [], "{options}");
         }
         for options in ["rw,sync,relatime", "rw,dax=always"] {
             assert_eq!(mounted(options), [Severity::OtherMode], "{options}");
         }
-        let attribute = json!({"filesystem": {"has_sync_attribute": true}});
+        let attribute = json!({"has_sync_attribute": true});
         assert_eq!(severities(attribute), [Severity::OtherMode]);
     }
 }

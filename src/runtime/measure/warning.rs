@@ -1,6 +1,9 @@
 //! A warning about a measurement. The code that raises it chooses its severity, which alone decides
 //! whether the summary of `ackmark survey` shows it.
 
+use std::collections::BTreeMap;
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -34,20 +37,27 @@ pub(crate) enum Severity {
 
 /// A warning's text with its severity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Warning {
+pub struct Warning {
     pub(crate) severity: Severity,
     pub(crate) text: String,
     /// A shorter text for a summary, where the first line of `text` is too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     brief: Option<String>,
+    /// Whether the warning was loaded without a severity, so that its text decided the severity.
+    #[serde(skip)]
+    pub(crate) is_severity_inferred: bool,
+    /// Whether the warning says that Kafka's warm-up ended before its latency had settled.
+    #[serde(skip)]
+    pub(crate) is_cold_kafka: bool,
 }
 
 impl Warning {
     pub(crate) fn new(severity: Severity, text: impl Into<String>) -> Warning {
-        Warning { severity, text: text.into(), brief: None }
+        Warning { severity, text: text.into(), brief: None, is_severity_inferred: false, is_cold_kafka: false }
     }
 
-    pub(crate) fn background(text: impl Into<String>) -> Warning {
+    /// Creates a warning that a report lists, but that a summary leaves out.
+    pub fn background(text: impl Into<String>) -> Warning {
         Warning::new(Severity::Background, text)
     }
 
@@ -74,6 +84,21 @@ impl Warning {
         let first_line = self.text.lines().next().unwrap_or_default();
         self.brief.as_deref().unwrap_or(first_line.trim_end_matches([' ', ':']))
     }
+}
+
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.text)
+    }
+}
+
+/// Returns the first of `warnings` that has each text, in the order of the texts.
+pub(crate) fn distinct<'a>(warnings: impl Iterator<Item = &'a Warning>) -> Vec<Warning> {
+    let mut by_text = BTreeMap::new();
+    for warning in warnings {
+        by_text.entry(&warning.text).or_insert(warning);
+    }
+    by_text.into_values().cloned().collect()
 }
 
 #[cfg(test)]

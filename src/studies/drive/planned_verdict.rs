@@ -88,8 +88,7 @@ impl PlannedVerdict {
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
             cluster: Some(cluster),
-            notes: options.question.iter().cloned().collect(),
-            typed_notes: options
+            notes: options
                 .question
                 .iter()
                 .map(|text| Warning::new(Severity::Distortion, text))

@@ -60,7 +60,7 @@ pub(crate) fn render(answer: &IsrCost) -> String {
         )));
     }
     let mut warnings: Vec<String> =
-        answer.results.iter().flat_map(|result| result.warnings.iter().cloned()).collect();
+        answer.results.iter().flat_map(|result| result.warnings.iter().map(ToString::to_string)).collect();
     warnings.sort();
     warnings.dedup();
     method.push(Block::Warnings(warnings));

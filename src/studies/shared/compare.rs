@@ -214,7 +214,7 @@ fn measured_directory(survey: &Survey) -> Option<String> {
     if survey.record.cluster.is_some() {
         return None;
     }
-    let path = Path::new(drive::environment(survey)["filesystem"]["directory"].as_str()?);
+    let path = Path::new(drive::environment(survey).filesystem.directory.text()?);
     // A survey that ran no load recorded only the temporary folder of its disk probes, so use that
     // folder's parent.
     let is_scratch = path

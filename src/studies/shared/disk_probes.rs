@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::plan::REPLICAS;
+use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 use crate::analysis::statistics::chance_difference;
 use crate::analysis::statistics::median::{lower_median, median};
-use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 
 /// The factor by which a short probe may overstate or understate a disk's speed. The value is a
@@ -40,7 +40,8 @@ const SLOW_SYNC_FACTOR: f64 = 2.0;
 #[serde(default)]
 pub(crate) struct Drive {
     /// The description of the first broker's host, in the same form as in a result file.
-    pub(crate) environment: Value,
+    #[schemars(with = "Value")]
+    pub(crate) environment: RecordedEnvironment,
     /// Whether a data directory is on a RAM-backed file system, so that no disk was measured.
     pub(crate) is_memory: bool,
     /// The probes of sequential writes with one flush at the end, in chronological order.

@@ -3,14 +3,13 @@
 
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
 
+use crate::runtime::measure::environment::{DataDirectory, DiskIdentity, RecordedEnvironment};
 use crate::config::workload::Workload;
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::numa::{self, Seat};
 use crate::harness::machine::cpu::placement::Placement;
 use crate::harness::machine::cpu::topology::Core;
-use crate::harness::machine::device::identity::{self, DiskIdentity};
 use crate::harness::machine::host_facts::HostFacts;
 use crate::runtime::measure::warning::Warning;
 
@@ -63,27 +62,29 @@ impl LocalDisks<'_> {
 
 /// Returns the first broker's environment with the disk of every broker added as a result has it.
 /// A verdict that is known without a run has no result. `facts` has one entry for each broker.
-pub(crate) fn environment_of(facts: &[HostFacts]) -> Value {
+pub(crate) fn environment_of(facts: &[HostFacts]) -> RecordedEnvironment {
     let mut environment = facts[0].environment.clone();
     let directory = |(id, host): (usize, &HostFacts)| {
-        let disk = host.environment.get(identity::KEY)?;
-        Some(json!({ identity::KEY: disk, "nodes": [format!("broker-{id}")] }))
+        let mut directory = DataDirectory::default();
+directory.disk = host.environment.disk.get()?.clone().into();
+directory.nodes = vec![format!("broker-{id}")].into();
+Some(directory)
     };
     if let Some(directories) = (1..).zip(facts).map(directory).collect::<Option<Vec<_>>>() {
-        environment["data_directories"] = directories.into();
+        environment.data_directories = directories.into();
     }
     environment
 }
 
 /// Describes each distinct disk in a stored `environment`. If there are several, each description
 /// begins with the nodes that used the disk.
-pub(crate) fn describe(environment: &Value) -> Vec<String> {
+pub(crate) fn describe(environment: &RecordedEnvironment) -> Vec<String> {
     let mut disks: Vec<(String, Vec<&str>)> = Vec::new();
-    for directory in environment["data_directories"].as_array().into_iter().flatten() {
-        let Some(disk) = DiskIdentity::stored(directory) else { continue };
-        let host = directory["host"].as_str().map(|host| format!(" (on {host})"));
+    for directory in environment.data_directories.items() {
+        let Some(disk) = directory.disk.get() else { continue };
+        let host = directory.host.text().map(|host| format!(" (on {host})"));
         let description = disk.describe() + &host.unwrap_or_default();
-        let nodes = directory["nodes"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        let nodes = directory.nodes.items().iter().map(String::as_str);
         match disks.iter_mut().find(|(known, _)| *known == description) {
             Some((_, known)) => known.extend(nodes),
             None => disks.push((description, nodes.collect())),
@@ -100,6 +101,8 @@ pub(crate) fn describe(environment: &Value) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+
+    use serde_json::json;
 
     use super::*;
     use crate::harness::machine::cpu::examples::server;
@@ -155,7 +158,7 @@ mod tests {
     fn a_summary_names_the_nodes_only_if_they_had_different_disks() {
         let described = |names: [&str; 3]| {
             let facts = names.map(|name| HostFacts {
-                environment: json!({ identity::KEY: disk(name, 0) }),
+                environment: json!({ "disk": disk(name, 0) }).into(),
                 ..HostFacts::default()
             });
             describe(&environment_of(&facts))
@@ -168,6 +171,6 @@ mod tests {
                 "broker-2: b (unknown model) is mounted at /b",
             ]
         );
-        assert!(describe(&json!({ "data_directories": [{ "nodes": ["broker-1"] }] })).is_empty());
+        assert!(describe(&json!({ "data_directories": [{ "nodes": ["broker-1"] }] }).into()).is_empty());
     }
 }

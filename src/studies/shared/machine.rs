@@ -6,10 +6,10 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::request::SurveyError;
+use crate::runtime::measure::environment::OtherWork;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::host_facts::HostFacts;
-use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::warm_memory::WarmMemory;
 use crate::harness::runner::remote::SharedHosts;

@@ -28,6 +28,7 @@ pub(super) mod judge;
 pub(super) mod machine;
 pub(super) mod memory;
 pub(crate) mod need;
+mod notes;
 pub(crate) mod outage;
 pub(crate) mod page;
 pub(crate) mod plan;

@@ -40,7 +40,7 @@ pub(crate) fn probe(
         environment: disks::environment_of(&facts),
         is_memory: facts
             .iter()
-            .any(|host| host.environment["filesystem"]["storage_class"] == "memory"),
+            .any(|host| host.environment.filesystem.is_memory()),
         syncs_per_s: together.into_iter().reduce(f64::min),
         devices,
         ..Drive::default()
@@ -113,7 +113,7 @@ pub(crate) fn describe(
 /// steady.
 pub(crate) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
     let set = settings::size(&options.settings, "device_cache_bytes");
-    let capacity = drive.environment["filesystem"]["total_bytes"].as_u64().unwrap_or(u64::MAX);
+    let capacity = drive.environment.filesystem.total_bytes.copied().unwrap_or(u64::MAX);
     set.unwrap_or(Load::device_cache_bytes().default).min(capacity / 3) as f64
 }
 

@@ -80,10 +80,10 @@ pub(crate) struct Record {
     /// The bytes per second per replica that the disks wrote without brokers, in each round of the
     /// throughput workloads.
     pub(crate) disk_bytes_per_s: Vec<f64>,
-    pub(crate) notes: Vec<String>,
-    /// The entries of `notes` with their severities. Earlier releases did not store them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) typed_notes: Vec<Warning>,
+    // The warnings about the survey as a whole.
+    #[serde(flatten, with = "super::notes")]
+    #[schemars(with = "super::notes::StoredNotes")]
+    pub(crate) notes: Vec<Warning>,
     /// Result folders, relative to the survey's.
     pub(crate) results: Vec<String>,
     /// Keys of `[cluster]` and `[load]` that the user set.
@@ -203,7 +203,6 @@ impl Record {
             devices: 1,
             disk_bytes_per_s: Vec::new(),
             notes: Vec::new(),
-            typed_notes: Vec::new(),
             results: Vec::new(),
             settings: BTreeMap::new(),
             command: Vec::new(),
@@ -467,7 +466,7 @@ impl Survey {
 
     /// Returns whether the brokers ran on other machines than the load generator.
     pub(crate) fn is_on_hosts(&self) -> bool {
-        self.results.first().is_some_and(|result| result.environment["hosts"].is_array())
+        self.results.first().is_some_and(|result| result.environment.is_on_hosts())
     }
 
     pub(crate) fn result(&self, part: Part) -> Option<&RunResult> {

@@ -190,7 +190,7 @@ fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
     let bytes_per_s = earlier.unwrap_or(ASSUMED_BYTES_PER_S / sharing);
     let total_bytes = Directory::locate(&request.directories[0]).total_bytes;
     let drive = Drive {
-        environment: json!({ "filesystem": { "total_bytes": total_bytes } }),
+        environment: json!({ "filesystem": { "total_bytes": total_bytes } }).into(),
         probes: vec![Sample { written_bytes: 0.0, bytes_per_s }],
         ..Drive::default()
     };

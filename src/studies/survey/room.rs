@@ -97,7 +97,7 @@ impl Steps<'_> {
             return Err(SurveyError::Room(shortage));
         }
         let lead = format!("no room for {}", step.label());
-        if !self.planner.record.notes.iter().any(|note| note.starts_with(&lead)) {
+        if !self.planner.record.notes.iter().any(|note| note.text.starts_with(&lead)) {
             self.planner
                 .record
                 .note(Warning::new(Severity::Omission, format!("{lead}: it {shortage}")));
@@ -327,7 +327,7 @@ mod tests {
             let [note] = &steps.planner.record.notes[..] else {
                 panic!("{:?}", steps.planner.record.notes)
             };
-            assert!(note.contains("half load: it needs") && note.ends_with("1900 MB"), "{note}");
+            assert!(note.text.contains("half load: it needs") && note.text.ends_with("1900 MB"), "{note}");
         });
     }
 }

@@ -10,7 +10,6 @@ use crate::analysis::results::described;
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
-use crate::harness::machine::other_work;
 use crate::harness::runner::session::{Method, Repeats};
 use crate::studies::shared::cost;
 use crate::studies::shared::disk_probes::SLOW_SAMPLES;
@@ -398,7 +397,7 @@ impl<'a> Steps<'a> {
         }
         let finished = sessions.iter_mut().filter_map(|(part, Open { session, site, .. })| {
             let mut result = session.result()?;
-            other_work::record(&record.drive.other_work, &mut result.environment);
+            result.environment.record_other_work(&record.drive.other_work);
             producers::continue_series(&record, &mut result);
             if let (Part::Need, Some((_, narrow))) = (part, &narrow) {
                 result.continue_series_of(&described::workload(narrow));

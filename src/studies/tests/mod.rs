@@ -24,6 +24,7 @@ use crate::analysis::results::folder;
 use crate::analysis::results::schema::{Cell, ErrorCount, Repeat};
 use crate::config::workload::{Preset, Workload};
 use crate::kafka::types::{Acks, DurabilityMode};
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::budget::Budget;
 use crate::studies::shared::compare::compare;
 use crate::studies::shared::estimate::Estimate;
@@ -334,7 +335,7 @@ fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
     change(&mut result.cells);
     let record = Record {
         disk_bytes_per_s: vec![2e8; 2],
-        notes: vec!["<script>".to_owned()],
+        notes: vec![Warning::new(Severity::Distortion, "<script>")],
         ..Record::new(result.started_at.clone(), 180.0, plan(&host(2, 2e8), BUDGET))
     };
     Survey { record, results: vec![result] }
@@ -451,7 +452,7 @@ fn tails_that_lacked_cpu_time_have_a_caution() {
 fn a_quota_on_the_driver_alone_is_not_blamed_on_the_brokers() {
     let mut survey = peak(Part::PeakSynced, 3, 2e4);
     let result = &mut survey.results[0];
-    result.environment = json!({"effective_cpus": 0.04, "cpu": {"allowed_count": 2}});
+    result.environment = json!({"effective_cpus": 0.04, "cpu": {"allowed_count": 2}}).into();
     let nodes = json!([
         {"name": "broker-1", "process": {"measured_cpus": 0.1, "busiest_thread_runnable": 0.1}},
         {"name": "driver", "process": {"measured_cpus": 0.04, "busiest_thread_runnable": 1.0}},
@@ -547,18 +548,19 @@ fn slices_give_no_tail() {
 #[test]
 fn cautions_that_do_not_fit_the_summary_are_counted() {
     let mut survey = sliced(|_, _| {});
-    survey.record.notes = (0..30).map(|number| format!("note {number}")).collect();
+    survey.record.notes = (0..30)
+        .map(|number| Warning::new(Severity::Distortion, format!("note {number}")))
+        .collect();
     assert!(printed_summary(&survey).contains("more warnings are in the details"));
 }
 
 #[test]
 fn what_ended_a_survey_is_in_the_summary_however_full_that_is() {
     let mut survey = sliced(|_, _| {});
-    survey.record.notes = (0..30).map(|number| format!("note {number}")).collect();
-    survey
-        .record
-        .notes
-        .push(format!("ended early: broker-2 was ended{}", "\nits words".repeat(300)));
+    survey.record.notes = (0..30)
+        .map(|number| Warning::new(Severity::Distortion, format!("note {number}")))
+        .collect();
+    survey.record.note_ending(&format!("broker-2 was ended{}", "\nits words".repeat(300)));
     assert_says(&survey, &["! ended early: broker-2 was ended"]);
 }
 
@@ -752,7 +754,7 @@ fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
         let summary = unwrapped(&printed_summary(&survey));
         assert!(summary.contains(words), "{summary}");
         assert_eq!(summary.contains("decide fsync's cost"), asks_for_more_time, "{summary}");
-        survey.results[0].environment["filesystem"]["mount_options"] = json!("rw,sync");
+        survey.results[0].environment.filesystem.mount_options = "rw,sync".into();
         let summary = unwrapped(&printed_summary(&survey));
         assert!(summary.contains("mounted with `sync`"), "{summary}");
         assert!(!summary.contains("decide fsync's cost"), "{summary}");

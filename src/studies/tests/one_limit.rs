@@ -130,7 +130,7 @@ fn slow_syncs_behind_other_processes_are_not_reported_as_the_disks() {
 fn a_round_at_maximum_throughput_has_the_limit_of_the_summary() {
     let mut survey = super::peak(Part::PeakSynced, 3, 2e4);
     let result = &mut survey.results[0];
-    result.environment = serde_json::json!({"cpu": {"allowed_count": 2}});
+    result.environment = serde_json::json!({"cpu": {"allowed_count": 2}}).into();
     let nodes = serde_json::json!([
         {"name": "broker-1", "process": {"measured_cpus": 0.6}},
         {"name": "driver", "process": {"measured_cpus": 0.2}},

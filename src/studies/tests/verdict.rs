@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::{assert_says, details_of, printed_summary, survey};
+use crate::runtime::measure::environment::Fact;
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::method::UNBROKEN_RUN;
@@ -543,6 +544,6 @@ fn a_paused_machine_fails_a_load_only_if_the_brokers_ran_on_it() {
     let mut survey = verdict("fsync", 59, 1);
     blame(&mut survey, Cause::MachinePaused);
     assert_is(&survey, Outcome::Fails, &[]);
-    survey.results[0].environment["hosts"] = json!([{}]);
+    survey.results[0].environment.hosts = Fact::from_json(json!([{}]));
     assert_is(&survey, Outcome::Inconclusive, &["own machine held it up"]);
 }

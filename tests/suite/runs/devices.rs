@@ -36,7 +36,7 @@ fn each_node_keeps_its_files_in_its_own_directory() {
     assert!(more.iter().all(|directory| entries(directory.path()).is_empty()));
     assert!(ended.output.contains("replicas share a device: 3 brokers"), "{}", ended.output);
     let result = ended.result();
-    let last = &result.environment["data_directories"][3];
+    let last = &result.environment.to_json()["data_directories"][3];
     assert!(last["nodes"][0] == "controller" && last["synced_write_p50_ns"]["4KiB"].is_u64());
     let cell = &result.cells[0];
     assert!(cell.repeats[0].check.as_ref().is_some_and(|it| it.acknowledged > 0 && it.lost == 0));
@@ -75,7 +75,7 @@ fn preconditioning_states_the_wear_and_leaves_nothing() {
     }
     assert!(ended.errors.contains("writing 0.03 GB, which wears the drive"), "{}", ended.errors);
     let result = ended.result();
-    let ballast = &result.environment["data_directories"][0]["preconditioning"];
+    let ballast = &result.environment.to_json()["data_directories"][0]["preconditioning"];
     assert_eq!(ballast["ballast_bytes"], 16 << 20);
     let driver = result.cells[0].repeats[0].nodes.last().unwrap();
     assert!(driver.process["written_bytes"].as_u64() >= Some(32 << 20), "{driver:?}");

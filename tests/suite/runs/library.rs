@@ -63,7 +63,7 @@ fn the_partition_example_acknowledges_after_the_second_fetch() {
 fn results_of_different_machines_are_compared_only_if_allowed() {
     let base = load_result(STORED).unwrap();
     let mut new = base.clone();
-    new.environment["cpu"]["model"] = "another".into();
+    new.environment.cpu.model = "another".into();
     let error = ackmark::compare_results(&base, &new, &[]).unwrap_err().to_string();
     assert!(error.contains("environment: cpu.model is"), "{error}");
     let report = ackmark::compare_results(&base, &new, &[Kind::Environment]).unwrap();

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::runtime::measure::environment::Fact;
 use crate::analysis::compare::blocks::{Block, Blocks, Endpoint};
 use crate::analysis::compare::comparable::{Kind, SLOWDOWN_KEY, obstacles};
 use crate::analysis::compare::gate::{self, Decision, Limits};
@@ -198,11 +199,16 @@ fn what_differs_stands_against_a_comparison_by_its_kind() {
         kinds(&base, &new)
     };
     assert_eq!(
-        changed(|new| new.environment["device"]["name"] = json!("nvme9")),
+        changed(|new| new.environment.device.name = "nvme9".into()),
         [Kind::Environment]
     );
-    assert_eq!(changed(|new| new.environment["device"] = json!("unknown")), []);
-    assert_eq!(changed(|new| new.environment["version"] = json!("99.0.0")), []);
+    assert_eq!(changed(|new| new.environment.device = json!("unknown").into()), []);
+    let upgraded = |new: &mut RunResult| {
+ let mut stored = new.environment.to_json();
+ stored["version"] = json!("99.0.0");
+ new.environment = stored.into();
+};
+assert_eq!(changed(upgraded), []);
     assert_eq!(changed(|new| new.cells[0].samples = Samples::Batches), [Kind::Schema]);
     let mut old = base.clone();
     old.cells[0].samples = Samples::Batches;
@@ -245,7 +251,7 @@ fn a_result_without_a_newer_key_ran_with_its_default() {
 fn every_data_directory_belongs_to_the_environment() {
     let [one, other] = ["fast", "slow"].map(|model| {
         let mut result = result(&STEADY);
-        result.environment["data_directories"] = json!([{}, { "device": { "model": model } }]);
+        result.environment.data_directories = Fact::from_json(json!([{}, { "device": { "model": model } }]));
         result
     });
     assert_eq!(kinds(&one, &one), []);

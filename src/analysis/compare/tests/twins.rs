@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::reports::{LIMITS, STEADY, gate_options, result};
+use crate::runtime::measure::environment::Fact;
 use crate::analysis::compare::comparable::{Kind, obstacles};
 use crate::analysis::compare::gate::{self, Decision};
 use crate::analysis::compare::report::compare;
@@ -51,13 +52,12 @@ fn another_cluster_size_or_encryption_is_another_environment() {
     let local = result(&STEADY);
     let on = |cluster: Value| {
         let mut result = local.clone();
-        result.environment["cluster"] = cluster;
+        result.environment.cluster = Fact::from_json(cluster);
         result
     };
-    let released = |address: &str| RunResult {
-        warnings: vec![format!("the cluster at {address} was started elsewhere: its engine")],
-        ..local.clone()
-    };
+    let released = |address: &str| {
+ local.with_stored_warning(&format!("the cluster at {address} was started elsewhere: its engine"))
+};
     let base = on(json!({"bootstrap": "a:1", "id": "x", "brokers": ["a:1", "b:1"]}));
     for (new, is_same) in [
         (on(json!({"bootstrap": "b:1", "id": "x", "brokers": ["a:1", "b:1"]})), true),
@@ -71,6 +71,6 @@ fn another_cluster_size_or_encryption_is_another_environment() {
     ] {
         let kinds: Vec<_> = obstacles(&base, &new).iter().map(|obstacle| obstacle.kind).collect();
         let expected: Vec<_> = (!is_same).then_some(Kind::Environment).into_iter().collect();
-        assert_eq!(kinds, expected, "{} {:?}", new.environment["cluster"], new.warnings);
+        assert_eq!(kinds, expected, "{:?}", new.environment.cluster);
     }
 }

@@ -105,11 +105,13 @@ fn a_result_gives_its_figures_with_intervals() {
 fn a_new_version_continues_the_series_and_a_new_device_begins_one() {
     let base = Entry::new(&stored(), "a").unwrap();
     let mut newer = stored();
-    newer.environment["version"] = json!("99.0.0");
-    newer.environment["fingerprint"] = json!("ffffffffffffffff");
+    let mut environment = newer.environment.to_json();
+environment["version"] = json!("99.0.0");
+newer.environment = environment.into();
+    newer.environment.fingerprint = "ffffffffffffffff".into();
     assert_eq!(Entry::new(&newer, "b").unwrap().machine, base.machine);
     let mut moved = stored();
-    moved.environment["device"]["name"] = json!("nvme9");
+    moved.environment.device.name = "nvme9".into();
     assert_ne!(Entry::new(&moved, "b").unwrap().machine, base.machine);
     let mut other = stored();
     other.cells[0].factors.rate_per_s = Some(1);

@@ -3,6 +3,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::entry;
+use crate::runtime::measure::environment::Fact;
 use crate::analysis::history::file::{HistoryError, HistoryFile, load_runs, path};
 use crate::analysis::history::run::Run;
 use crate::analysis::history::{entry::Entry, page, text, trend};
@@ -94,7 +95,7 @@ fn clusters_have_separate_series_and_the_first_continues_an_earlier_release() {
     let workload = local.entry.workload.clone();
     let on = |address: &str, id: &str| {
         let mut result = stored();
-        result.environment["cluster"] = json!({"bootstrap": address, "id": id});
+        result.environment.cluster = Fact::from_json(json!({"bootstrap": address, "id": id}));
         Run::new(&result, "c").unwrap()
     };
     let released = Run { cluster: None, ..local.clone() };

@@ -30,8 +30,9 @@ const FACTS: [(&str, &str); 16] = [
 ];
 
 pub fn blocks(result: &RunResult) -> Vec<Block> {
+    let stored = result.stored_environment();
     let fact = |(label, pointer): &(&str, &str)| {
-        let value = result.environment.pointer(pointer)?;
+        let value = stored.pointer(pointer)?;
         Some(((*label).to_owned(), shown(value)))
     };
     let workload = &result.workload;
@@ -41,7 +42,7 @@ pub fn blocks(result: &RunResult) -> Vec<Block> {
     let settings = [keys("load", &workload.load), keys("cluster", &workload.cluster)].concat();
     let lists = [("Machine", FACTS.iter().filter_map(fact).collect()), ("Workload", settings)];
     let lists = lists.map(|(title, items)| Block::section(title, vec![Block::Labelled(items)]));
-    let json = Block::Verbatim(format!("{:#}", result.environment));
+    let json = Block::Verbatim(format!("{stored:#}"));
     vec![
         Block::Gallery(lists.into()),
         Block::folded("Everything known of the environment", vec![json]),

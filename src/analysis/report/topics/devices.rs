@@ -1,8 +1,8 @@
 //! Reports the activity of the devices and describes the data directories.
 
-use serde_json::Value;
 
 use super::listing;
+use crate::runtime::measure::environment::DataDirectory;
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::numbers;
 use crate::analysis::results::devices::DeviceUse;
@@ -46,20 +46,17 @@ pub(super) fn section(result: &RunResult) -> Block {
 /// Lists the path and the probe results of each data directory. A single directory is listed only
 /// if it was preconditioned.
 pub(super) fn directories(result: &RunResult) -> Block {
-    let all = result.environment["data_directories"].as_array().map_or(&[][..], Vec::as_slice);
-    let describe = |directory: &Value| {
-        let nodes: Vec<&str> =
-            directory["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
-        let [device, kind] = [&directory["device"]["name"], &directory["filesystem"]["kind"]]
-            .map(|value| value.as_str().unwrap_or(UNKNOWN));
-        let mut parts = vec![nodes.join(", "), format!("{kind}, device {device}")];
+    let all = result.environment.data_directories.items();
+    let describe = |directory: &DataDirectory| {
+        let storage = format!("{}, device {}", directory.filesystem.kind, directory.device.name);
+        let mut parts = vec![directory.nodes.get()?.join(", "), storage];
         for size in ["4KiB", "1MiB"] {
-            let time = directory["synced_write_p50_ns"][size].as_u64().map(numbers::latency);
-            parts.extend(time.map(|time| format!("{size} synced in {time}")));
+            let time = directory.synced_write_p50_ns.get().and_then(|times| times.get(size)?.copied());
+            parts.extend(time.map(|ns| format!("{size} synced in {}", numbers::latency(ns))));
         }
-        let fill = directory["preconditioning"]["fill"].as_f64();
+        let fill = directory.preconditioning.fill.copied();
         parts.extend(fill.map(|fill| format!("preconditioned, {:.0} % full", 100.0 * fill)));
-        let path = directory["path"].as_str().filter(|_| all.len() > 1 || fill.is_some())?;
+        let path = directory.path.text().filter(|_| all.len() > 1 || fill.is_some())?;
         Some((path.to_owned(), parts.join("; ")))
     };
     listing("data directories", all.iter().filter_map(describe).collect(), "")

@@ -18,7 +18,7 @@ const NAMED_MAX: usize = 3;
 
 /// Returns all warnings about `result`, beginning with those stored for the whole run.
 pub fn of(result: &RunResult) -> Vec<String> {
-    let mut warnings = result.warnings.clone();
+    let mut warnings: Vec<String> = result.warnings.iter().map(ToString::to_string).collect();
     warnings.extend(expected_errors::summary(result));
     warnings.extend(of_cells(result));
     warnings.extend(steal(result));

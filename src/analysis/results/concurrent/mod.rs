@@ -15,6 +15,7 @@ use super::observed::Observation;
 use super::schema::{Cell, CellLatency, Latency, Rate, Repeat, RunResult, Status};
 use super::stalls::Pauses;
 use super::steady::{SteadyState, SteadyWindow};
+use crate::runtime::measure::warning;
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
 /// Merges `runs` into one result. There must be at least one run, and each must have a cell with a
@@ -26,10 +27,9 @@ pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResul
     let cells: Vec<_> = runs.iter().map(|run| &run.cells[0]).collect();
     let mut whole = RunResult {
         cells: vec![cell(&cells, has_one_topic)?],
-        warnings: distinct(runs.iter().flat_map(|run| &run.warnings)),
+        warnings: warning::distinct(runs.iter().flat_map(|run| &run.warnings)),
         ..busiest.clone()
     };
-    whole.add_warnings(runs.iter().flat_map(|run| run.typed_warnings()));
     for key in ["producers", "threads"] {
         let counts = runs.iter().filter_map(|run| run.workload.load.get(key)?.as_u64());
         whole.workload.load.insert(key.to_owned(), counts.sum::<u64>().into());

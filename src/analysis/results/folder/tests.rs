@@ -4,6 +4,7 @@ use std::error::Error;
 use crate::analysis::results::schema::{self, Status, Tool};
 
 use super::*;
+use crate::analysis::results::schema::Warning;
 
 fn result() -> RunResult {
     RunResult {
@@ -19,7 +20,7 @@ fn result() -> RunResult {
         wall_time_s: 1.0,
         status: Status::Complete,
         status_reason: None,
-        environment: Value::Null,
+        environment: serde_json::json!({}).into(),
         floors: Vec::new(),
         workload: schema::Workload {
             name: "t".to_owned(),
@@ -35,7 +36,7 @@ fn result() -> RunResult {
         },
         sweeps: Vec::new(),
         cells: Vec::new(),
-        warnings: vec!["w".to_owned()],
+        warnings: vec![Warning::background("w")],
     }
 }
 

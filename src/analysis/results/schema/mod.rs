@@ -15,6 +15,8 @@ mod latency;
 mod repeat;
 
 pub use crate::config::keys::replication::factors::Factors;
+pub use crate::runtime::measure::environment::RecordedEnvironment;
+pub use crate::runtime::measure::warning::Warning;
 pub use group::{EventCost, FeltPause, GroupCell, GroupRepeat, Owner, PartitionTimeline, Pauses};
 pub use latency::{CellLatency, Floor, Latency, Reconciliation, Stage, StageBand};
 pub use repeat::{Check, Event, Failover, FailoverInterval, Interval, Node, Repeat};
@@ -47,7 +49,7 @@ pub fn json_schema() -> Value {
 pub const INTERRUPTED: &str = "interrupted";
 
 /// The result of one run: its environment, its workload and the measurements of every cell.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, JsonSchema)]
 pub struct RunResult {
     /// The version of the result's schema; see [`SCHEMA_VERSION`].
     pub schema_version: u32,
@@ -66,7 +68,8 @@ pub struct RunResult {
     pub status_reason: Option<String>,
     /// The facts about the host, kernel, device and limits: what `ackmark probe --json` prints
     /// under `environment`, with additions such as the run's `data_directories`.
-    pub environment: Value,
+    #[schemars(with = "Value")]
+    pub environment: RecordedEnvironment,
     /// The measurements, such as loopback round trips and durable writes, from which the lower
     /// bounds of the cells' latency (`floor`) were computed. There is one entry for each pacing of
     /// the load, followed by one for each kind of object that followers read from an object store.
@@ -81,13 +84,23 @@ pub struct RunResult {
     pub sweeps: Vec<Sweep>,
     /// Caveats that apply to the whole run's measurements.
     #[serde(default)]
-    pub warnings: Vec<String>,
+    #[schemars(with = "Vec<String>")]
+    pub warnings: Vec<Warning>,
 }
 
 impl RunResult {
     /// Returns whether the run was told to stop before its end.
     pub fn is_interrupted(&self) -> bool {
         self.status_reason.as_deref() == Some(INTERRUPTED)
+    }
+
+    /// Adds those of `warnings` whose text the result does not have yet.
+    pub(crate) fn add_warnings(&mut self, warnings: impl IntoIterator<Item = Warning>) {
+        for warning in warnings {
+            if self.warnings.iter().all(|known| known.text != warning.text) {
+                self.warnings.push(warning);
+            }
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 //! consider the disks, because a changed placement would put a step into every history.
 
 use super::topology::Core;
-use crate::harness::machine::device::identity::DiskIdentity;
+use crate::runtime::measure::environment::DiskIdentity;
 use crate::runtime::measure::warning::{Severity, Warning};
 
 /// A broker with its CPUs and its disk.

@@ -3,42 +3,16 @@
 
 use std::path::Path;
 
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
-
 use super::telemetry::Sensors;
 use super::{DeviceFacts, device_node};
+use crate::runtime::measure::environment::DiskIdentity;
 use crate::harness::machine::kernel::has_thread;
 use crate::harness::machine::text;
 use crate::runtime::measure::block_device::stack::Sysfs;
 use crate::runtime::measure::mounts::{MOUNTS, mount_of};
 
-/// The key under which a result's environment, and each of its data directories, stores a
-/// [`DiskIdentity`].
-pub(crate) const KEY: &str = "disk";
 /// The most member disks that a description lists by name.
 const MEMBERS_NAMED_MAX: usize = 3;
-
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub(crate) struct DiskIdentity {
-    /// The kernel's name for the whole device, or `None` if the file system has no visible one.
-    pub(crate) device: Option<String>,
-    /// The physical disks below a RAID, a mapped device or a btrfs pool.
-    pub(crate) members: Vec<String>,
-    /// The disks' model or, if they report none, their driver.
-    pub(crate) model: Option<String>,
-    /// The size of all physical disks together.
-    pub(crate) capacity_bytes: Option<u64>,
-    pub(crate) filesystem: Option<String>,
-    pub(crate) mount_point: Option<String>,
-    /// Whether dm-crypt is among the layers of the device.
-    pub(crate) is_encrypted: bool,
-    /// Whether the root file system lies on any of the physical disks.
-    pub(crate) holds_root: bool,
-    /// The NUMA nodes to which the physical disks are attached, as far as the firmware reports them.
-    pub(crate) numa_nodes: Vec<usize>,
-}
 
 impl DiskIdentity {
     /// Identifies the disk of `directory`, without writing anything.
@@ -82,11 +56,6 @@ impl DiskIdentity {
             numa_nodes,
             ..named
         }
-    }
-
-    /// Reads the identity from the stored facts of a directory. Earlier releases stored none.
-    pub(crate) fn stored(directory: &Value) -> Option<DiskIdentity> {
-        DiskIdentity::deserialize(directory.get(KEY)?).ok()
     }
 
     /// Describes the disk, as in `nvme0n1 (MODEL, 960 GB) is mounted at / and holds the root file

@@ -15,20 +15,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-
 use self::counters::{Activity, Disks};
 use super::filesystem::write_back;
 use super::samplers::interference::ProcessTraffic;
+use crate::runtime::measure::environment::OtherWork;
 use crate::runtime::measure::block_device::stack::Sysfs;
 use crate::runtime::measure::warning::{Severity, Warning};
 
 /// The advice that replaces any advice to get a faster disk.
 pub(crate) const ADVICE: &str = "repeat once the other work on the disk has ended";
-/// The key under which a result's environment lists the other work, if there was any.
-pub(crate) const KEY: &str = "other_work";
 
 /// The first look takes this fraction of the time that the command is expected to take, within
 /// `LOOK_MIN` and `LOOK_MAX`. A longer look also finds work that comes in rarer bursts.
@@ -44,22 +39,6 @@ const MOUNT_WAIT_FRACTION: f64 = 0.25;
 const STOP_POLL: Duration = Duration::from_millis(20);
 /// The smallest fraction of a disk's time that other work is assumed to leave to the load.
 const TIME_LEFT_MIN: f64 = 0.1;
-
-/// The reads and writes that a data directory's disks performed while ackmark was idle.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(default)]
-pub(crate) struct OtherWork {
-    /// The kernel's name for the device that holds the directory.
-    pub(crate) device: String,
-    /// What the work is or probably is, such as a RAID resync; null if that is unknown.
-    pub(crate) cause: Option<String>,
-    /// The bytes per second that all disks below the device read together.
-    pub(crate) read_bytes_per_s: f64,
-    /// The bytes per second that all disks below the device wrote together.
-    pub(crate) written_bytes_per_s: f64,
-    /// The fraction of the time for which the busiest disk had a read or a write in flight.
-    pub(crate) busy_fraction: f64,
-}
 
 impl OtherWork {
     pub(crate) fn bytes_per_s(&self) -> f64 {
@@ -101,13 +80,6 @@ impl OtherWork {
     /// Returns the line that tells the user at the start, while stopping early still saves time.
     pub(crate) fn announcement(&self) -> String {
         format!("Warning: {}.", self.warning(Severity::Distortion).text)
-    }
-}
-
-/// Adds any `found` work to a result's `environment`, so that its report advises no faster disk.
-pub(crate) fn record(found: &[OtherWork], environment: &mut Value) {
-    if !found.is_empty() {
-        environment[KEY] = json!(found);
     }
 }
 

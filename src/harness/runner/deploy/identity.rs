@@ -4,8 +4,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::runtime::measure::environment::{Cluster, Fact};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 
@@ -13,7 +14,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Asks the cluster for its id and its brokers, and returns the `cluster` object of the result's
 /// environment.
-pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Value, ClientError> {
+pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Fact<Cluster>, ClientError> {
     let bootstrap = bootstrap.to_string();
     let metadata =
         Client::connect_as(access, &bootstrap, REQUEST_TIMEOUT)?.metadata(Some(Vec::new()))?;
@@ -22,5 +23,7 @@ pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Value, Client
     let mut brokers: Vec<_> = brokers.into_iter().collect();
     brokers.sort_unstable();
     let id = metadata.cluster_id.as_ref().map(|id| id.as_str());
-    Ok(json!({ "bootstrap": bootstrap, "id": id, "brokers": brokers, "tls": access.tls.is_some() }))
+    let tls = access.tls.is_some();
+    // A result stores every key, unlike a history line, which is what `Cluster` serialises to.
+    Ok(Fact::from_json(json!({ "bootstrap": bootstrap, "id": id, "brokers": brokers, "tls": tls })))
 }

@@ -1,12 +1,13 @@
 //! Probes the disks of remote hosts, and describes the hosts in a result.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::path::Path;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value, json};
 
+use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 use crate::analysis::results::schema::RunResult;
 use crate::config::hosts::HostFile;
 use crate::config::workload::Cluster as Settings;
@@ -15,17 +16,12 @@ use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::bare::writer::{BareLoad, ReplicaWrites};
 use crate::harness::machine::cpu::topology::Topology;
 use crate::harness::machine::host_facts::{HostFacts, Space, kernel_id};
-use crate::harness::machine::other_work::{self, OtherWork};
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::monitor::{Directory, Request};
 use crate::harness::machine::{Environment, Warning};
 use crate::harness::runner::run::RunError;
 use crate::runtime::measure::{storage_facts, warning};
 
-/// The environment keys that describe the load generator's own disk. A run on remote hosts does not
-/// use that disk, so its result omits them.
-const DISK_FACTS: [&str; 6] =
-    ["filesystem", "device", "disk", "pool_members", "direct_io", "fingerprint"];
 const LOAD_GENERATOR_MACHINE: &str = "the load generator's machine";
 
 /// Remote hosts that several sessions (runs that advance one repeat at a time) share. `replicas` is
@@ -177,7 +173,7 @@ pub(crate) fn describe(
     driver: &Environment,
     cluster: &Settings,
 ) {
-    let mut kept = result.take_warnings();
+    let mut kept = mem::take(&mut result.warnings);
     let count = hosts.machines().len();
     let nodes = |index: usize| {
         [cluster.brokers, cluster.controllers].map(|all| (index..all).step_by(count).count())
@@ -192,10 +188,10 @@ pub(crate) fn describe(
     let mut environment = joined(&used[0].0.facts.environment, &result.environment);
     let described = |(machine, _): &(&Machine, usize)| {
         let mut facts = machine.facts.environment.clone();
-        facts["address"] = json!(machine.host().address);
+        facts.address = machine.host().address.to_string().into();
         facts
     };
-    environment["hosts"] = used.iter().map(described).collect();
+    environment.hosts = used.iter().map(described).collect::<Vec<_>>().into();
     result.environment = environment;
 
     let mut warnings = host_warnings(&used, cluster.pin);
@@ -222,15 +218,14 @@ pub(crate) fn describe(
 
 /// Returns the environment of the first `host`, with the facts about the data directories that the
 /// run `recorded`. The other recorded facts are about the load generator, and go below `driver`.
-fn joined(host: &Value, recorded: &Value) -> Value {
-    let mut environment = host.clone();
-    let mut own: Map<String, Value> = recorded.as_object().cloned().unwrap_or_default();
-    own.retain(|key, _| !DISK_FACTS.contains(&key.as_str()));
-    environment["data_directories"] = own.remove("data_directories").unwrap_or_default();
-    if let Some(work) = own.remove(other_work::KEY) {
-        environment[other_work::KEY] = work;
-    }
-    environment["driver"] = own.into();
+fn joined(host: &RecordedEnvironment, recorded: &RecordedEnvironment) -> RecordedEnvironment {
+    let (mut environment, mut own) = (host.clone(), recorded.clone());
+    environment.data_directories = mem::take(&mut own.data_directories);
+    environment.other_work = mem::take(&mut own.other_work);
+    // The run does not use the load generator's disk, so the facts about that disk are omitted.
+    (own.filesystem, own.device, own.direct_io) = Default::default();
+    (own.disk, own.pool_members, own.fingerprint) = Default::default();
+    environment.driver = Box::new(own).into();
     environment
 }
 
@@ -266,6 +261,8 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -278,6 +275,6 @@ mod tests {
             "other_work": [1],
             "driver": { "cpu": "local" },
         });
-        assert_eq!(joined(&json!({ "cpu": "remote" }), &recorded), expected);
+        assert_eq!(joined(&json!({ "cpu": "remote" }).into(), &recorded.into()).to_json(), expected);
     }
 }

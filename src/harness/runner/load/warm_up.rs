@@ -99,10 +99,9 @@ impl BlockRun<'_, '_> {
                 let words = format!("{system}: {reason}; raise {limit}, or use more CPUs");
                 self.run.progress.note(&words);
                 let brief = "Kafka's warm-up ended before it had settled: it may get faster";
-                self.run
-                    .measurements
-                    .warnings
-                    .push(Warning::new(Severity::Distortion, words).with_brief(brief));
+                let mut warning = Warning::new(Severity::Distortion, words).with_brief(brief);
+warning.is_cold_kafka = true;
+self.run.measurements.warnings.push(warning);
                 return Ok(());
             }
             if medians_ns.len().is_multiple_of(WINDOWS) {

@@ -25,7 +25,7 @@ pub(crate) fn resolve(
     external: Option<&External>,
 ) -> Option<String> {
     let is_open = !workload.names_engine && workload.matrix.systems.contains(&SystemKind::Ackmark);
-    let denies = |host: &Machine| host.facts.environment["io_uring"]["denied"] == true;
+    let denies = |host: &Machine| host.facts.environment.io_uring.denied.is_true();
     let takes_epoll = is_open
         && match (external, hosts) {
             (Some(external), _) => runs_on_epoll(external),

@@ -66,7 +66,7 @@ fn asked(stored: &StoredShare) -> Value {
 fn measured(stored: &StoredShare) -> Value {
     let result = stored.survey.results.first();
     json!({
-        "the cluster's id": result.map(|result| &result.environment["cluster"]["id"]),
+        "the cluster's id": result.and_then(|result| result.environment.measured_cluster().id),
         "their length": result.map(|result| result.workload.load.get("duration")),
         "--replication-factor": stored.cluster.replication_factor,
         "--min-isr": stored.cluster.min_isr,

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::ledger::{self, Ledger};
 use super::{SHARES_MAX, Share, roll_call};
+use crate::runtime::measure::warning;
 use crate::analysis::results::concurrent;
 use crate::analysis::results::schema::{Latency, Repeat};
 use crate::config::units::duration_from_str;
@@ -93,17 +94,12 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     let has_one_topic = first.cluster.given_topic.is_some();
     let topics = if has_one_topic { 1 } else { first.share.count };
     let partitions = first.survey.record.partitions().saturating_mul(topics);
-    let notes: BTreeSet<_> = shares.iter().flat_map(|share| &share.survey.record.notes).collect();
     let record = Record {
         started_at: first.share.start_in_words(),
         need: Some(Need { partitions: Some(partitions), ..first.whole_need.clone() }),
         cluster: Some(cluster(shares)),
         foregone: roll_call::objection(shares),
-        notes: notes.into_iter().cloned().collect(),
-        typed_notes: shares
-            .iter()
-            .flat_map(|share| share.survey.record.typed_notes.clone())
-            .collect(),
+        notes: warning::distinct(shares.iter().flat_map(|share| &share.survey.record.notes)),
         results: Vec::new(),
         ..first.survey.record.clone()
     };

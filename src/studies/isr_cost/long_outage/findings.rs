@@ -9,7 +9,6 @@ use crate::analysis::results::outages::{HoldUp, Outage};
 use crate::analysis::results::schema::{Repeat, RunResult};
 use crate::analysis::statistics::median::lower_median;
 use crate::config::workload::Workload;
-use crate::harness::machine::warm_memory;
 use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::runtime::measure::storage_facts::free_page_reporting;
 use crate::runtime::measure::warning::{Severity, Warning};
@@ -133,7 +132,8 @@ pub(in crate::studies::isr_cost) fn copying_doubt(result: &RunResult) -> Option<
     let bytes_per_s = replicas * factors.rate_per_s? as f64 * factors.record_bytes as f64;
     let caught_up_ns = 1_000 * outage.at_us + outage.fault_ns + details.late_after_return_ns;
     let cached_bytes = bytes_per_s * caught_up_ns as f64 / 1e9;
-    let is_warm = result.environment[warm_memory::KEY].as_f64() >= Some(cached_bytes);
+    let warm_bytes = result.environment.warm_memory_bytes.copied();
+let is_warm = warm_bytes.is_some_and(|bytes| bytes as f64 >= cached_bytes);
     let is_buffered = !factors.durability.starts_with("direct");
     let cause = free_page_reporting(&result.environment).filter(|_| is_buffered && !is_warm)?;
     Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))

@@ -182,7 +182,7 @@ fn followers_that_did_not_catch_up_get_their_copying_rate_from_the_records_read(
 fn free_page_reporting_puts_only_a_buffered_long_outage_in_doubt() {
     let is_doubted = |mode: &str, is_reporting: bool, has_outage: bool| {
         let mut result = result(&plan(20, System::Ackmark), Gate::With, 3.0);
-        result.environment["free_page_reporting"] = is_reporting.into();
+        result.environment.free_page_reporting = is_reporting.into();
         result.cells[0].factors.durability = mode.to_owned();
         result.cells[0].steady_state.take_if(|_| !has_outage);
         cautions::of(&[result]).iter().any(|text| text.ends_with("the copying rate varies"))
@@ -195,10 +195,10 @@ fn free_page_reporting_puts_only_a_buffered_long_outage_in_doubt() {
 #[test]
 fn a_long_outage_is_not_in_doubt_if_its_page_cache_fitted_into_the_warm_memory() {
     // Three replicas store 50 MB/s for the lead of 5 s, the outage of 20 s and 10 s of catching up.
-    for (warm_bytes, is_doubted) in [(5.0e9, true), (5.5e9, false)] {
+    for (warm_bytes, is_doubted) in [(5_000_000_000_u64, true), (5_500_000_000, false)] {
         let mut result = result(&plan(20, System::Ackmark), Gate::With, 3.0);
-        result.environment["free_page_reporting"] = true.into();
-        result.environment["warm_memory_bytes"] = warm_bytes.into();
+        result.environment.free_page_reporting = true.into();
+        result.environment.warm_memory_bytes = warm_bytes.into();
         let factors = &mut result.cells[0].factors;
         (factors.rate_per_s, factors.record_bytes) = (Some(50_000), 1_000);
         assert_eq!(findings::copying_doubt(&result).is_some(), is_doubted, "{warm_bytes}");

@@ -10,7 +10,7 @@ use crate::analysis::results::outages::followers_stop;
 use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
 use crate::config::workload::Workload;
-use crate::harness::machine::warm_memory::{self, WarmMemory};
+use crate::harness::machine::warm_memory::WarmMemory;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
@@ -309,7 +309,7 @@ impl LongRunner<'_> {
                 return Ok(Err(self.why_stopped().to_owned()));
             };
             if let Some(warm) = &warm {
-                result.environment[warm_memory::KEY] = warm.bytes.into();
+                result.environment.warm_memory_bytes = warm.bytes.into();
             }
             let least = self.work.run_cost(CATCH_UP_LEAST).times(runs_left);
             match Event::usable(plan, &result) {

@@ -19,7 +19,6 @@ use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::topology::Topology;
-use crate::harness::machine::other_work;
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::measure::warning::Severity;
 use crate::studies::isr_cost::long_outage::plan::LongChoices;
@@ -159,7 +158,7 @@ pub(crate) fn run(
         .and_then(|()| found.measure_long(&division, machine, interrupt, say));
     let Found { modes, mut results, long_outage, mut notes, .. } = found;
     for result in &mut results {
-        other_work::record(&other_work, &mut result.environment);
+        result.environment.record_other_work(&other_work);
     }
     // The signal that interrupted the run may have killed its nodes too, which is then no error.
     let error = measured.err().filter(|_| !interrupt.load(Ordering::Relaxed));

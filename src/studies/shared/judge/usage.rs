@@ -109,10 +109,10 @@ pub(super) fn process_figures(
 
 impl Usage {
     pub(crate) fn of(record: &Record, result: &RunResult, cell: &Cell, repeat: &Repeat) -> Usage {
-        let cpus = result.environment["cpu"]["allowed_count"].as_f64().unwrap_or(1.0).max(1.0);
+        let cpus = result.environment.cpu.allowed_count.copied().unwrap_or(1).max(1) as f64;
         let load_s = repeat.measured_s + cell.warmup_s().unwrap_or(0.0);
         let each = |role, key| process_figures(repeat, role, key);
-        let is_on_hosts = result.environment["hosts"].is_array();
+        let is_on_hosts = result.environment.is_on_hosts();
         let brokers = match is_on_hosts {
             true => {
                 each("broker", "repeat_cpu_seconds").reduce(f64::max).map(|used_s| used_s / load_s)
@@ -161,7 +161,7 @@ impl Usage {
             throttled: (THROTTLED.amount(seen) / 1e6 / cpus / load_s.max(1e-3)).min(1.0),
             broker_thread: each("broker", "busiest_thread_runnable").reduce(f64::max),
             broker_queued: each("broker", "thread_queued_max").reduce(f64::max),
-            cpu_quota: result.environment["limits"]["cgroup_cpus"].as_f64(),
+            cpu_quota: result.environment.limits.cgroup_cpus.copied(),
             other_read_bytes_per_s: seen["other_read_bytes_per_s"].as_f64().unwrap_or(0.0),
             other_reads_per_s: seen["other_reads_per_s"].as_f64().unwrap_or(0.0),
             other_write_bytes_per_s: OTHER_WRITES.amount(seen),

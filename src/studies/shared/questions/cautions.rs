@@ -140,7 +140,7 @@ fn raised(survey: &Survey) -> Vec<Warning> {
         record.profile().shows_machine
             || !matches!(warning.severity, Severity::LessDurable | Severity::OtherMode)
     });
-    let mut warnings: Vec<Warning> = of_runs.into_iter().chain(record.warnings()).collect();
+    let mut warnings: Vec<Warning> = of_runs.into_iter().chain(record.notes.clone()).collect();
     warnings.extend(super::system::other_mode(survey));
     if record.method == Method::Slices {
         let text = "an earlier release measured this in short slices, so its tail latencies miss most \

@@ -1,8 +1,8 @@
 //! Describes the disk without brokers: what it is, how fast it writes, and whether it slowed down.
 
-use serde_json::Value;
 
 use super::{counted, system};
+use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::analysis::statistics::median::median;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::disk_probes::Device;
@@ -11,7 +11,7 @@ use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::summary::{capitalised, number};
 
-pub(crate) fn environment(survey: &Survey) -> &Value {
+pub(crate) fn environment(survey: &Survey) -> &RecordedEnvironment {
     survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)
 }
 
@@ -26,20 +26,18 @@ pub(crate) fn heading(survey: &Survey) -> String {
         );
     }
     let facts = environment(survey);
-    let known = |pointer: &str| facts.pointer(pointer)?.as_str().filter(|text| *text != "unknown");
-    let model = known("/device/model").or(known("/device/driver")).unwrap_or("unknown model");
+    let model = facts.device.model.known().or(facts.device.driver.known()).unwrap_or("unknown model");
     let device =
-        known("/device/name").map(|name| format!("{name} ({model}), ")).unwrap_or_default();
-    let size = facts["filesystem"]["total_bytes"]
-        .as_f64()
-        .map(|bytes| format!("{} GB ", number(bytes / 1e9)));
-    let hosts = if survey.is_on_hosts() { facts["hosts"].as_array() } else { None };
+        facts.device.name.known().map(|name| format!("{name} ({model}), ")).unwrap_or_default();
+    let size = facts.filesystem.total_bytes.copied()
+        .map(|bytes| format!("{} GB ", number(bytes as f64 / 1e9)));
+    let hosts = if survey.is_on_hosts() { facts.hosts.get() } else { None };
     format!(
         "{device}{}{}; {}{} CPUs; 3 brokers {}",
         size.unwrap_or_default(),
-        known("/filesystem/kind").unwrap_or("unknown file system"),
+        facts.filesystem.kind.known().unwrap_or("unknown file system"),
         hosts.map(|hosts| format!("{} hosts of ", hosts.len())).unwrap_or_default(),
-        facts["cpu"]["allowed_count"],
+        facts.cpu.allowed_count,
         match survey.record.devices {
             1 => "share it".to_owned(),
             devices => format!("on it and {} more", devices - 1),

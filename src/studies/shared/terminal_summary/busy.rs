@@ -1,7 +1,7 @@
 //! Formats the summary's lines on how busy the CPUs, the disk and the network were.
 
 use super::lines::{Line, stacked};
-use crate::harness::machine::other_work::OtherWork;
+use crate::runtime::measure::environment::OtherWork;
 use crate::studies::shared::judge::usage::Usage;
 use crate::studies::shared::judge::wait::round_trip_ns;
 use crate::studies::shared::questions::drive::speed_qualifier;

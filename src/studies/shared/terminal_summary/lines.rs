@@ -65,15 +65,15 @@ pub(super) fn brokers(survey: &Survey) -> String {
         (false, _) => format!("3 brokers of {}", system::name(record)),
     };
     let facts = drive::environment(survey);
-    let drives = match (record.devices, facts["device"]["name"].as_str()) {
-        (1, Some(name)) if name != "unknown" => match facts["pool_members"].as_array() {
+    let drives = match (record.devices, facts.device.name.known()) {
+        (1, Some(name)) => match facts.pool_members.get() {
             Some(members) => format!("a btrfs pool of {} drives", members.len()),
             None => format!("one drive ({name})"),
         },
         (count, _) => counted(count, "drive"),
     };
-    let cpus = facts["cpu"]["allowed_count"].as_u64().map(|count| counted(count as usize, "CPU"));
-    let machine = match (facts["hosts"].as_array(), cpus) {
+    let cpus = facts.cpu.allowed_count.copied().map(|count| counted(count as usize, "CPU"));
+    let machine = match (facts.hosts.get(), cpus) {
         (Some(hosts), Some(cpus)) => {
             format!("{} of {cpus}, with {drives}", counted(hosts.len(), "host"))
         }
@@ -202,7 +202,7 @@ pub(super) fn unusual(survey: &Survey) -> Line {
 /// synced mode on one.
 pub(super) fn untested_flushes(survey: &Survey) -> Option<String> {
     let is_guest = survey.record.profile().shows_machine
-        && drive::environment(survey)["cpu"]["hypervisor"] == true;
+        && drive::environment(survey).cpu.hypervisor.is_true();
     (is_guest && cautions::has_synced_mode(survey))
         .then(|| "whether the hypervisor honours flushes".to_owned())
 }

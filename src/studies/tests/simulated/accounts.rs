@@ -45,7 +45,7 @@ fn one_missing_record_keeps_a_load_from_holding_and_a_retry_does_not() {
 fn bytes_that_did_not_reach_the_drive_are_no_pass() {
     for (mode, expected) in [("fsync", Fails), ("page-cache", Inconclusive)] {
         let (outcome, printed) = changed(mode, |result| {
-            result.environment["filesystem"]["mount_options"] = "rw,volatile".into();
+            result.environment.filesystem.mount_options = "rw,volatile".into();
         });
         assert!(outcome == expected && printed.contains("mount a volume"), "{printed}");
         let (outcome, printed) = changed(mode, |result| {

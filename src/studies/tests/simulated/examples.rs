@@ -388,7 +388,7 @@ fn a_verdict_on_hosts_shows_their_network() {
     survey
         .results
         .iter_mut()
-        .for_each(|result| result.environment["hosts"] = serde_json::json!([{}, {}, {}]));
+        .for_each(|result| result.environment.hosts = vec![Default::default(); 3].into());
     assert_golden(
         "ackmark-hosts",
         &crate::studies::shared::terminal_summary::render(

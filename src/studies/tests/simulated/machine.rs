@@ -23,15 +23,14 @@ use crate::config::workload::{Preset, Workload};
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::cpu::examples::graviton;
 use crate::harness::machine::cpu::topology::Topology;
-use crate::harness::machine::device::identity::DiskIdentity;
 use crate::harness::machine::host_facts::HostFacts;
-use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::{Method, Reading, Repeats, WRITTEN_BACK_DRAIN};
 use crate::kafka::types::{Acks, DurabilityMode, SystemKind};
+use crate::runtime::measure::environment::{DiskIdentity, OtherWork};
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::studies::shared::disk_probes::Device;
 use crate::studies::shared::machine::{Machine, Result, Work};
@@ -140,7 +139,7 @@ impl Machine for Simulated {
             topology,
             cpus: cpus.min(self.world.cpu_quota),
             memory_bytes: memory_bytes as u64,
-            environment,
+            environment: environment.into(),
             ..HostFacts::default()
         }]
     }
@@ -474,7 +473,7 @@ impl Repeats for Session {
                 cells: Vec::new(),
                 floors: Vec::new(),
                 warnings: Vec::new(),
-                environment: json!({}),
+                environment: json!({}).into(),
                 ..stored
             }
         });

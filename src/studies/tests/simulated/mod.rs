@@ -25,7 +25,7 @@ use std::time::Duration;
 
 use self::machine::Simulated;
 use self::model::World;
-use crate::harness::machine::other_work::OtherWork;
+use crate::runtime::measure::environment::OtherWork;
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::disks::LocalDisks;
 use crate::studies::shared::findings::verdict::ModeVerdict;

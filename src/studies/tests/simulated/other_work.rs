@@ -3,7 +3,8 @@
 use super::Case;
 use super::examples::case;
 use super::model::World;
-use crate::harness::machine::other_work::{ADVICE, OtherWork};
+use crate::runtime::measure::environment::OtherWork;
+use crate::harness::machine::other_work::ADVICE;
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::need::Outcome::{Fails, Holds, Inconclusive};
 use crate::studies::shared::system::System::Ackmark;
@@ -58,7 +59,7 @@ fn every_kind_of_survey_warns_of_other_work_before_its_first_load() {
         assert!(answer.said[1].starts_with(&format!("Warning: {NAMED}")), "{:?}", answer.said);
         assert!(unwrapped(&answer.printed).contains(NAMED), "{}", answer.printed);
         for result in &answer.survey.results {
-            assert_eq!(result.environment["other_work"][0]["device"], "sim0");
+            assert_eq!(result.environment.other_work.items()[0].device, "sim0");
         }
     }
 }

@@ -513,7 +513,7 @@ impl Remote for Running {
         session.repeat(&AtomicBool::new(false), &|_| {})?;
         let mut result = session.result().unwrap();
         // The model reports on the brokers' machine, and a client sees only its own.
-        result.environment["cpu"]["allowed_count"] = CLIENT_CPUS.into();
+        result.environment.cpu.allowed_count = u64::from(CLIENT_CPUS).into();
         let measured = &mut result.cells[0];
         measured.repeats[0].contamination = json!({});
         measured.devices.clear();

@@ -9,6 +9,7 @@ use super::given_topics::PLAIN;
 use super::running::{Conditions, Running};
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::schema::{INTERRUPTED, Repeat, Status};
+use crate::runtime::measure::environment::Fact;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::studies::drive::cluster::Cluster;
 use crate::studies::drive::connections::Clients;
@@ -281,7 +282,13 @@ fn only_all_shares_of_one_run_in_step_give_a_verdict() {
         (|all| all.push(run(HEALTHY, &need(6.0), share(2, 3))), "Share 2 of 3 is doubled"),
         (|all| cluster(&mut all[2]).share = share(2, 4), "differ in their number: 3 and 4"),
         (|all| all[1] = run(HEALTHY, &need(9.0), share(1, 3)), "differ in need.bytes_per_s"),
-        (|all| all[1].results[0].environment["cluster"]["id"] = "b".into(), "the cluster's id"),
+        (
+            |all| {
+                all[1].results[0].environment.cluster =
+                    Fact::from_json(serde_json::json!({ "id": "b" }))
+            },
+            "the cluster's id",
+        ),
         (|all| cluster(&mut all[0]).share.as_mut().unwrap().start_at_ms += 1, "out of step"),
         (
             |all| cluster(&mut all[2]).start_offset_ms = Some([9_010, 9_020]),

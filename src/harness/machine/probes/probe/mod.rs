@@ -20,6 +20,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::runtime::measure::environment::OtherWork;
 use crate::kafka::types::{DurabilityMode, Preparation};
 
 use self::length::Length;
@@ -27,7 +28,7 @@ use super::fio::{self, FioError};
 use super::pattern::{self, Pattern};
 use super::scratch::{Scratch, ScratchError};
 use crate::harness::machine::filesystem::{NotEnoughSpace, require_free_space};
-use crate::harness::machine::other_work::{self, OtherWork};
+use crate::harness::machine::other_work;
 use crate::harness::machine::{
     Contamination, DeviceCounters, DirectIo, Environment, HostSample, SyncPath,
 };

@@ -3,8 +3,8 @@
 
 use super::cell::size;
 use super::{Probe, ProbeCell, headline};
+use crate::runtime::measure::environment::DiskIdentity;
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
-use crate::harness::machine::device::identity::DiskIdentity;
 use crate::harness::machine::text::shown;
 use crate::harness::machine::{DeviceFacts, Environment};
 

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::Sensors;
-use crate::harness::machine::device::identity::{self, DiskIdentity};
+use crate::runtime::measure::environment::{DataDirectory, DiskIdentity};
 use crate::harness::machine::filesystem::device_number;
 use crate::harness::machine::probes::pattern::{Pattern, PatternFile};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
@@ -41,7 +41,7 @@ pub(crate) struct Directory {
     /// The reason to doubt that the trial syncs reached stable storage, if there is one.
     pub(crate) doubt: Option<String>,
     /// The facts to store in the result.
-    pub(crate) facts: Value,
+    pub(crate) facts: DataDirectory,
 }
 
 impl Directory {
@@ -80,7 +80,7 @@ impl Directory {
             "device": text::json(device.as_ref().map(DeviceFacts::to_json)),
             "capacity_bytes": text::json(capacity_bytes),
             "write_through_devices": write_through,
-            identity::KEY: DiskIdentity::of(folder),
+            "disk": DiskIdentity::of(folder),
         });
         if speed {
             let time = |bytes| text::json(synced_write_ns(folder, bytes).ok().flatten());
@@ -91,8 +91,8 @@ impl Directory {
             drops_flushes: device.is_some_and(|device| device.drops_flushes()),
             copies_on_write: filesystem.copies_on_write(),
             doubt: if flushes { try_flushes(folder) } else { None },
-            facts,
-            ..Directory::locate(folder)
+            facts: facts.into(),
+..Directory::locate(folder)
         }
     }
 

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 
+use crate::runtime::measure::environment::{DiskIdentity, OtherWork, RecordedEnvironment};
 use crate::analysis::results::observed::evidence::PlacementEvidence;
 use crate::config::workload::Workload;
 use crate::harness::deployment::child::ChildError;
@@ -21,8 +21,7 @@ use crate::harness::deployment::layout::{self, Slot};
 use crate::harness::deployment::monitor::Connection;
 use crate::harness::machine::cpu::numa::{self, Seat};
 use crate::harness::machine::cpu::topology::{Core, Topology};
-use crate::harness::machine::device::identity::DiskIdentity;
-use crate::harness::machine::other_work::{self, OtherWork};
+use crate::harness::machine::other_work;
 use crate::harness::machine::samplers::monitor::{Directory, Monitor, Request};
 use crate::harness::runner::deploy::deployment::Deployment;
 use crate::harness::runner::deploy::remote;
@@ -220,7 +219,7 @@ impl Devices {
         let disks: Vec<(&Host, &Volume, DiskIdentity)> = self
             .volumes()
             .filter_map(|(host, volume)| {
-                Some((host, volume, DiskIdentity::stored(&volume.probe.facts)?))
+                Some((host, volume, volume.probe.facts.disk.get()?.clone()))
             })
             .collect();
         let mut seats = Vec::new();
@@ -248,9 +247,9 @@ impl Devices {
         let used = self.volumes().filter(|(_, volume)| volume.brokers > 0 || volume.is_journals());
         for (host, volume) in used {
             let facts = &volume.probe.facts;
-            let names = facts["write_through_devices"].as_array().into_iter().flatten();
-            write_through.extend(names.filter_map(Value::as_str).map(|name| host.qualified(name)));
-            for warning in storage_facts::directory_warnings(facts) {
+            let names = facts.write_through_devices.items();
+            write_through.extend(names.iter().map(|name| host.qualified(name)));
+            for warning in storage_facts::directory_warnings(&facts.filesystem) {
                 paths_of.entry(warning).or_default().push(&volume.path);
             }
         }
@@ -321,18 +320,18 @@ impl Devices {
 
     /// Returns `environment` with the facts of each data directory added under `data_directories`,
     /// and any other work on their disks under `other_work`.
-    pub(crate) fn added_to(&self, mut environment: Value) -> Value {
+    pub(crate) fn added_to(&self, mut environment: RecordedEnvironment) -> RecordedEnvironment {
         let described = |(host, volume): (&Host, &Volume)| {
             let mut facts = volume.probe.facts.clone();
-            facts["path"] = json!(volume.path);
-            facts["nodes"] = json!(volume.nodes);
+            facts.path = volume.path.clone().into();
+            facts.nodes = volume.nodes.clone().into();
             if let Some(name) = &host.name {
-                facts["host"] = json!(name);
+                facts.host = name.clone().into();
             }
             facts
         };
-        environment["data_directories"] = self.volumes().map(described).collect();
-        other_work::record(&self.other_work, &mut environment);
+        environment.data_directories = self.volumes().map(described).collect::<Vec<_>>().into();
+        environment.record_other_work(&self.other_work);
         environment
     }
 }
@@ -365,10 +364,10 @@ mod tests {
         let mut host = host(&[("a", &["a"]), ("b", &["b"]), ("c", &["c"])]);
         for (volume, name) in host.volumes.iter_mut().zip(["a", "b"]) {
             volume.path = format!("/{name}");
-            volume.probe.facts = json!({
+            volume.probe.facts = serde_json::json!({
                 "write_through_devices": [name],
                 "filesystem": {"mount_options": "rw,sync"},
-            });
+            }).into();
         }
         let warnings = Devices { hosts: vec![host], ..Devices::default() }.directory_warnings();
         let [of_devices, of_mounts] = &warnings[..] else { panic!("{warnings:?}") };

@@ -5,7 +5,6 @@ use std::io;
 use std::thread;
 use std::time::Duration;
 
-use serde_json::json;
 
 use super::Host;
 use crate::config::workload::{Pacing, Workload};
@@ -38,8 +37,10 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
                 plan.written_bytes as f64 / 1e9,
                 100.0 * fill
             ));
-            volume.probe.facts["preconditioning"] = json!(plan);
-            volume.probe.facts["preconditioning"]["fill"] = fill.into();
+            let recorded = &mut volume.probe.facts.preconditioning;
+recorded.ballast_bytes = plan.ballast_bytes.into();
+recorded.written_bytes = plan.written_bytes.into();
+recorded.fill = fill.into();
             plans.push((index, volume.folder, plan, what));
         }
     }

@@ -5,40 +5,22 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::analysis::results::schema::RunResult;
-
 /// The `cluster` table of a result's environment; empty if the run started its own brokers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     #[serde(skip_serializing_if = "Option::is_none")]
-    bootstrap: Option<String>,
+    pub(crate) bootstrap: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    id: Option<String>,
+    pub(crate) id: Option<String>,
     /// The brokers' advertised addresses, sorted. The list is empty if they are unknown.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    brokers: Vec<String>,
+    pub(crate) brokers: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    tls: bool,
+    pub(crate) tls: bool,
 }
 
 impl Cluster {
-    pub(crate) fn of(result: &RunResult) -> Cluster {
-        Cluster::deserialize(&result.environment["cluster"])
-            .unwrap_or_else(|_| Cluster::from_warnings(&result.warnings))
-    }
-
-    /// Reads the bootstrap address and the use of TLS from a result's warnings, the only place
-    /// where earlier releases recorded them.
-    fn from_warnings(warnings: &[String]) -> Cluster {
-        let bootstrap = warnings.iter().find_map(|warning| {
-            let rest = warning.strip_prefix("the cluster at ")?;
-            Some(rest.split_once(" was started elsewhere")?.0.to_owned())
-        });
-        let tls = warnings.iter().any(|warning| warning.contains(" are encrypted (TLS)"));
-        Cluster { bootstrap, tls, ..Cluster::default() }
-    }
-
     pub(crate) fn is_external(&self) -> bool {
         self.bootstrap.is_some()
     }
