@@ -70,7 +70,10 @@ impl Runner {
                 false => refused("too small for one measurement on this machine"),
             }));
         }
-        survey.results.iter_mut().for_each(|result| result.warnings.push(Warning::background(&origin)));
+        survey
+            .results
+            .iter_mut()
+            .for_each(|result| result.warnings.push(Warning::background(&origin)));
         Ok(SurveyResult { survey, workloads: outcome.workloads, error })
     }
 }

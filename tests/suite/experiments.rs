@@ -39,8 +39,12 @@ fn the_last_replica_standing_loses_records_without_eligible_leader_replicas() {
         assert_eq!(lost.next_broker, Some(lost.lost_broker), "the last of the ISR leads again");
         assert!(check.lost > 0, "what it had acknowledged is gone: {check:?}");
         assert_eq!(check.violations, [""; 0], "it was promised by nobody");
-        let warned = |warning: &String| warning.contains("elr_level 0");
-        assert!(result.cells[0].warnings.iter().any(warned), "{:?}", result.cells[0].warnings);
+        let warned = |warning: String| warning.contains("elr_level 0");
+        assert!(
+            result.cells[0].warnings.iter().map(ToString::to_string).any(warned),
+            "{:?}",
+            result.cells[0].warnings
+        );
     }
 }
 

@@ -206,7 +206,10 @@ fn links_are_cut_one_way_and_both_ways_and_slowed() {
     assert!(events[0].what.starts_with("delayed by 20ms in the relay: broker-"), "{events:?}");
     assert!(events[1].what.contains("(follower) to broker-"), "{events:?}");
     assert!(events[2].what.contains("(leader) and all others, both ways"), "{events:?}");
-    assert!(result.warnings.iter().any(|warning| warning.to_string().contains("TCP relay")), "says so");
+    assert!(
+        result.warnings.iter().any(|warning| warning.to_string().contains("TCP relay")),
+        "says so"
+    );
 
     let cell = &result.cells[0];
     let repeat = &cell.repeats[0];
@@ -285,7 +288,12 @@ fn a_lost_page_cache_costs_synced_modes_nothing() {
     let result = ended.result();
     let events = events(&result, &[("page-cache-loss", 500)]);
     assert!(events[0].what.contains("(leader) lost its page cache"), "{events:?}");
-    assert!(result.warnings.iter().any(|warning| warning.to_string().contains("not the device's own cache")));
+    assert!(
+        result
+            .warnings
+            .iter()
+            .any(|warning| warning.to_string().contains("not the device's own cache"))
+    );
     let check = result.cells[0].repeats[0].check.as_ref().expect("every replica was read back");
     assert_eq!((&check.violations, check.lost), (&Vec::new(), 0), "{check:?}");
     assert_eq!(check.promised, ["acknowledged", "visible", "order"]);

@@ -272,7 +272,7 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
 
     assert!(report.contains("3 hosts of ") && report.contains("; load generator on "), "{report}");
     let environment = result.environment.to_json();
-assert_eq!(environment["hosts"][2]["address"], "10.99.0.3");
+    assert_eq!(environment["hosts"][2]["address"], "10.99.0.3");
     let directory = environment["filesystem"]["directory"].as_str().unwrap();
     assert!(directory.ends_with("disk 1"), "{directory}");
     let directories = environment["data_directories"].as_array().unwrap();
@@ -342,7 +342,11 @@ fn a_lost_connection_is_named_and_costs_only_its_repeat() {
     let has_device = result.environment.device.to_json() != "unknown";
     assert_eq!(cell.devices.len(), if has_device { HOSTS.len() } else { 0 });
     let restored = "monitor on 10.99.0.3 was lost and restored";
-    assert!(result.warnings.iter().any(|it| it.to_string().contains(restored)), "{:?}", result.warnings);
+    assert!(
+        result.warnings.iter().any(|it| it.to_string().contains(restored)),
+        "{:?}",
+        result.warnings
+    );
     lab.wait("end of the data", || lab.left().is_empty());
 }
 

@@ -123,8 +123,7 @@ fn what_is_not_comparable_is_refused_by_name_unless_allowed() {
         change(&mut result);
         files.store(name, &result)
     };
-    let device =
-        changed("device.json", |result| result.environment.device.name = "nvme9".into());
+    let device = changed("device.json", |result| result.environment.device.name = "nvme9".into());
     for command in [&["compare", &base, &device][..], &["gate", "--baseline", &base, &device]] {
         let (out, error) = status(command, 4);
         assert!(out.is_empty(), "{out}");
@@ -342,8 +341,10 @@ fn two_programs_run_in_turns_and_an_injected_slowdown_is_marked() {
         let result = folder::load(&path).expect("a result");
         let is_new = path.to_string_lossy().contains("-new/");
         assert_eq!(result.workload.load.contains_key(SLOWDOWN_KEY), is_new);
-        let is_marked =
-            result.warnings.first().is_some_and(|first| first.to_string().contains("INJECTED SLOWDOWN"));
+        let is_marked = result
+            .warnings
+            .first()
+            .is_some_and(|first| first.to_string().contains("INJECTED SLOWDOWN"));
         assert_eq!(is_marked, is_new, "{:?}", result.warnings);
     }
     assert_eq!(fs::read_dir(&data).expect("ours").count(), 0, "no data is left");

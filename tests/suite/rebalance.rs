@@ -126,7 +126,7 @@ fn members_that_the_coordinator_refuses_are_told_of() {
     let result = run_workload(workload).result();
     for member in [0, 1] {
         let told = format!("the coordinator refused member {member}: INVALID_SESSION_TIMEOUT (26)");
-        assert!(result.cells[0].warnings.contains(&told), "{:?}", result.cells[0].warnings);
+        assert!(result.cells[0].warnings.contains(&told.into()), "{:?}", result.cells[0].warnings);
     }
 }
 

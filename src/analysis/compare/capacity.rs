@@ -93,7 +93,7 @@ fn decide(base: &CapacityFigure, new: &CapacityFigure, limit: f64) -> (Verdict, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::compare::method::BODIES;
+    use crate::analysis::compare::marks::{Mark, Method};
     use crate::analysis::compare::report::{Options, compare};
     use crate::analysis::compare::upgrade::Load;
     use crate::analysis::results::folder;
@@ -121,7 +121,8 @@ mod tests {
     #[test]
     fn a_changed_load_excuses_a_capacity_down_to_half_of_the_baseline() {
         let load = |method| Load { method, sent: SentLoad::default(), knows_linger_scope: true };
-        let excuse = Excuse::between(load(""), load(BODIES), false);
+        let reused = Method { marks: vec![Mark::ReusedBodies] };
+        let excuse = Excuse::between(load(None), load(Some(&reused)), false);
         let result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
         let report = compare(&result, &result, &Options::everything(0.03, 1)).unwrap();
         let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };

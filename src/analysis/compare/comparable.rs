@@ -13,7 +13,6 @@ use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, Factors, RunResult, Samples};
 pub(crate) use crate::runtime::measure::machine::differences;
 
-
 /// The load settings that may differ between comparable results, because they do not change what is
 /// measured.
 const IGNORED_LOAD_KEYS: [&str; 2] = ["repeats", "seed"];

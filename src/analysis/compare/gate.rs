@@ -6,7 +6,7 @@
 
 use serde::Serialize;
 
-use crate::analysis::results::schema::{RunResult, Status};
+use crate::analysis::results::schema::{CellWarning, RunResult, Status};
 
 use super::outages;
 use super::reason::Reason;
@@ -178,7 +178,8 @@ pub fn unsound(result: &RunResult) -> Option<String> {
         let is_expected =
             |name: &str| name.starts_with("NOT_ENOUGH_REPLICAS") && !cell.outages().is_empty();
         if let Some((name, count)) = cell.errors.iter().find(|(name, _)| !is_expected(name)) {
-            return Some(format!("{}: {}", cell.name, count.describe(name)));
+            let failed = CellWarning::Failed { error: name.clone(), batches: count.batches };
+            return Some(format!("{}: {failed}", cell.name));
         }
         let is_empty = cell.factors.acks != "0" && cell.latency.acknowledged.count == 0;
         is_empty.then(|| format!("{} has no samples", cell.name))

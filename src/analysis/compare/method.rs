@@ -6,53 +6,53 @@ use crate::analysis::results::client_marks::{
 };
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
+use crate::kafka::types::LogLayout;
 
 use super::comparable::{Kind, Obstacle};
+use super::marks::{Mark, Method};
 
-pub(super) const BROKER_LINGER: &str = "linger per broker";
-pub(super) const PRODUCERS: &str = "independent producers";
-pub(super) const LINGER: &str = ", linger of ";
-pub(super) const CLIENT: &str = ", client ";
-pub(super) const RECORDS: &str = ", window in records";
-pub(super) const BODIES: &str = ", compressed bodies reused";
-pub(super) const THREADS: &str = ", threads sized to the load";
-pub(super) const SHARED_PARTITIONS: &str = ", shares on all partitions";
-pub(super) const APPLICATION: &str = ", the application's settings";
+/// The observations that give a cell a mark without a value, in the order of a method's text.
+const MARKED_BY: [(&str, Mark); 5] = [
+    (RECORD_WINDOW, Mark::RecordWindow),
+    (APPLICATION_SETTINGS, Mark::Application),
+    (REUSED_BODIES, Mark::ReusedBodies),
+    (SIZED_THREADS, Mark::SizedThreads),
+    (ALL_PARTITIONS, Mark::AllPartitions),
+];
 
-/// Describes the method of `cell`, such as its log layout, segment preparation and batching.
-/// Returns `None` if the description equals the [`original`] one.
-pub(crate) fn of(cell: &Cell) -> Option<String> {
-    let mut method = match &cell.storage {
-        Some(storage) => format!("{}, {}", storage.log_layout, storage.segment_preparation),
-        None => original(&cell.name).to_owned(),
+/// Returns the method of `cell`, such as its log layout, segment preparation and batching, or
+/// `None` if that equals the [`original`] one.
+pub(crate) fn of(cell: &Cell) -> Option<Method> {
+    let mut marks = match &cell.storage {
+        Some(storage) => {
+            let layout = match storage.log_layout == LogLayout::Journal.name() {
+                true => Mark::Journal,
+                false => Mark::Other(storage.log_layout.clone()),
+            };
+            vec![layout, Mark::Other(storage.segment_preparation.clone())]
+        }
+        None => original(&cell.name).marks,
     };
-    if batches_as_kafka(cell) {
-        method = format!("{method}, {BROKER_LINGER}");
+    marks.extend(batches_as_kafka(cell).then_some(Mark::BrokerLinger));
+    marks.extend(measured_by(cell));
+    marks.extend(cell.observation("client").map(|client| Mark::client(&client.asked)));
+    for (factor, mark) in MARKED_BY {
+        marks.extend(cell.observation(factor).map(|_| mark));
     }
-    if let Some(measured_by) = measured_by(cell) {
-        method = format!("{method}, {measured_by}");
-    }
-    method.extend(cell.observation("client").map(|client| format!("{CLIENT}{}", client.asked)));
-    method.extend(cell.observation(RECORD_WINDOW).map(|_| RECORDS));
-    method.extend(cell.observation(APPLICATION_SETTINGS).map(|_| APPLICATION));
-    method.extend(cell.observation(REUSED_BODIES).map(|_| BODIES));
-    method.extend(cell.observation(SIZED_THREADS).map(|_| THREADS));
-    method.extend(cell.observation(ALL_PARTITIONS).map(|_| SHARED_PARTITIONS));
-    (method != original(&cell.name)).then_some(method)
+    Some(Method { marks }).filter(|method| *method != original(&cell.name))
 }
 
-/// Describes how a survey measured `cell`, including the number of independent producers and any
-/// linger that the survey chose. Returns `None` if the cell records no such method.
-fn measured_by(cell: &Cell) -> Option<String> {
-    let producers =
-        cell.observation("producers").map(|seen| format!(", {PRODUCERS}: {}", seen.asked));
-    let linger = cell.observation(SIZED_LINGER).map(|seen| format!("{LINGER}{}", seen.asked));
-    Some(format!(
-        "{}{}{}",
-        cell.method()?,
-        producers.unwrap_or_default(),
-        linger.unwrap_or_default()
-    ))
+/// Returns the marks of how a survey measured `cell`: its procedure, the number of independent
+/// producers and any linger that the survey chose. There are none if the cell records no procedure.
+fn measured_by(cell: &Cell) -> Vec<Mark> {
+    let Some(procedure) = cell.procedure_name() else { return Vec::new() };
+    let producers = cell.observation("producers").and_then(|seen| seen.asked.parse().ok());
+    let linger = cell.observation(SIZED_LINGER).map(|seen| Mark::SizedLinger(seen.asked.clone()));
+    [Mark::Other(procedure.to_owned())]
+        .into_iter()
+        .chain(producers.map(Mark::Producers))
+        .chain(linger)
+        .collect()
 }
 
 /// Returns whether the producers lingered per broker, as Kafka's client does. Only cells that
@@ -74,14 +74,15 @@ pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
         "cluster.message_bytes_max",
     ];
     let [base_method, new_method] = [base, new]
-        .map(|result| result.cells.iter().find(|cell| cell.is_unbroken_run()).map(Cell::method));
+        .map(|result| result.cells.iter().find(|cell| cell.is_unbroken_run()).map(Cell::procedure));
     SIZES.contains(&key) && base.workload.name == new.workload.name && base_method != new_method
 }
 
 /// Returns the log layout and segment preparation that the cell called `name` used in the releases
 /// that did not record them.
-pub(crate) fn original(name: &str) -> &'static str {
-    if name.contains("page-cache") { "segments, fallocate" } else { "segments, zero-fill" }
+pub(crate) fn original(name: &str) -> Method {
+    let preparation = if name.contains("page-cache") { "fallocate" } else { "zero-fill" };
+    Method { marks: ["segments", preparation].map(|name| Mark::Other(name.to_owned())).into() }
 }
 
 /// Returns a note for each cell whose method differs between the results. These notes do not
@@ -90,15 +91,16 @@ pub(crate) fn changes(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
     let method = |result: &RunResult, cell: &Cell| {
         let is_older = !result.workload.cluster.contains_key("segment_preparation");
         let is_known = is_older || cell.storage.is_some();
-        is_known.then(|| of(cell).unwrap_or_else(|| original(&cell.name).to_owned()))
+        is_known.then(|| of(cell).unwrap_or_else(|| original(&cell.name)))
     };
     let change = |cell: &Cell| {
         let twin = base.cells.iter().find(|twin| super::comparable::are_twins(twin, cell))?;
         let batching = |cell: &Cell| {
-            let linger =
-                if batches_as_kafka(cell) { BROKER_LINGER } else { "linger per partition" };
-            measured_by(cell)
-                .map_or(linger.to_owned(), |measured_by| format!("{linger}, {measured_by}"))
+            let linger = match batches_as_kafka(cell) {
+                true => Mark::BrokerLinger,
+                false => Mark::Other("linger per partition".to_owned()),
+            };
+            Method { marks: [vec![linger], measured_by(cell)].concat() }
         };
         let known = method(base, twin).zip(method(new, cell));
         let (before, after) = known.unwrap_or_else(|| (batching(twin), batching(cell)));
@@ -118,6 +120,7 @@ mod tests {
     use crate::analysis::compare::comparable::obstacles;
     use crate::analysis::compare::upgrade;
     use crate::analysis::results::folder;
+    use crate::analysis::results::method::Procedure;
 
     /// Returns whether the regression gate's allowance for a changed load also covers a fixed rate,
     /// or `None` if the gate makes no such allowance.
@@ -132,13 +135,13 @@ mod tests {
         let mut new = base.clone();
         new.workload.load.insert("duration".to_owned(), json!("2m"));
         assert_ne!(obstacles(&base, &new), obstacles(&base, &base));
-        new.cells[0].set_method(crate::analysis::results::method::UNBROKEN_RUN);
+        new.cells[0].set_procedure(Procedure::UnbrokenRun);
         assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
         assert!(changes(&base, &new)[0].what.ends_with("unbroken run"));
 
         let mut shrunken = base.clone();
         shrunken.workload.cluster.insert("segment_bytes".to_owned(), json!(1 << 20));
-        shrunken.cells[0].set_method(crate::analysis::results::method::SHRUNKEN_RUN);
+        shrunken.cells[0].set_procedure(Procedure::ShrunkenRun);
         assert_eq!(obstacles(&shrunken, &new), obstacles(&base, &base));
         assert_eq!(changes(&shrunken, &new).len(), 1);
     }
@@ -146,7 +149,7 @@ mod tests {
     #[test]
     fn a_linger_that_the_survey_chose_is_comparable_marked_and_excused() {
         let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
-        base.cells[0].set_method(crate::analysis::results::method::STANDING_TOPIC);
+        base.cells[0].set_procedure(Procedure::StandingTopic);
         let mut new = base.clone();
         new.workload.load.insert("linger".to_owned(), json!("6ms"));
         assert_ne!(obstacles(&base, &new), obstacles(&base, &base));
@@ -219,7 +222,7 @@ mod tests {
             assert_eq!(of(&new.cells[0]) != of(&base.cells[0]), is_change);
             let changes = changes(&base, &new);
             assert_eq!(changes.len(), usize::from(is_change));
-            assert!(changes.iter().all(|change| change.what.ends_with(BROKER_LINGER)));
+            assert!(changes.iter().all(|change| change.what.ends_with("linger per broker")));
         }
     }
 }

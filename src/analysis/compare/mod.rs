@@ -18,6 +18,7 @@ pub(crate) mod capacity;
 pub mod comparable;
 mod fairness;
 pub mod gate;
+pub(crate) mod marks;
 pub(crate) mod method;
 pub(crate) mod outages;
 pub(crate) mod pairing;

@@ -2,16 +2,14 @@
 //! how much of a slowdown the regression gate *excuses* for that, which means that it does not
 //! report the slowdown as a regression.
 //!
-//! Each such change adds a *mark*, a fixed phrase, to the [`method`] text of the cells that it
+//! Each such change adds a [`Mark`] to the [`method`] of the cells that it
 //! affects. A new change needs a mark of its own, and a rule in [`Excuse::between`]. A rule applies
 //! only if the load that was sent differs, and it excuses no metric beyond [`Excuse::bound`].
 
 use std::collections::BTreeMap;
 
-use super::method::{
-    self, APPLICATION, BODIES, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS,
-    SHARED_PARTITIONS, THREADS,
-};
+use super::marks::{Mark, Method};
+use super::method;
 use super::reason::Reason;
 use crate::analysis::report::numbers;
 use crate::analysis::results::method::PAYLOAD_DIGEST;
@@ -49,7 +47,7 @@ const PAYLOAD_FILE_SETTINGS: [&str; 1] = ["payload_file"];
 /// What is known about the load of one cell.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load<'a> {
-    pub(crate) method: &'a str,
+    pub(crate) method: Option<&'a Method>,
     pub(crate) sent: SentLoad,
     /// Whether the release that ran this load had the setting `load.linger_scope`. If it did, a
     /// later change of scope was the user's choice, and the regression gate makes no allowance for
@@ -58,10 +56,20 @@ pub(crate) struct Load<'a> {
 }
 
 impl Load<'_> {
+    fn marks(&self) -> &[Mark] {
+        self.method.map_or(&[], |method| &method.marks)
+    }
+
+    fn has(&self, mark: &Mark) -> bool {
+        self.marks().contains(mark)
+    }
+
     /// Returns the number of independent producers, if the load has any.
     fn producers(&self) -> Option<u64> {
-        let (_, rest) = self.method.split_once(PRODUCERS)?;
-        rest.trim_start_matches(": ").split(',').next()?.parse().ok()
+        self.marks().iter().find_map(|mark| match mark {
+            Mark::Producers(count) => Some(*count),
+            _ => None,
+        })
     }
 }
 
@@ -94,7 +102,7 @@ impl Excuse {
     pub(crate) fn between(before: Load<'_>, after: Load<'_>, is_reread: bool) -> Option<Excuse> {
         // Only the user changes the log layout, so the regression gate makes no allowance for such
         // a change, even together with an upgrade.
-        if before.method.starts_with("journal") != after.method.starts_with("journal") {
+        if before.has(&Mark::Journal) != after.has(&Mark::Journal) {
             return None;
         }
         let rules = rules(before, after, is_reread);
@@ -123,7 +131,7 @@ impl Excuse {
         let methods = [before, after].map(method::of);
         let [before, after] = [(base, before, &methods[0]), (new, after, &methods[1])].map(
             |(result, cell, method)| Load {
-                method: method.as_deref().unwrap_or_default(),
+                method: method.as_ref(),
                 sent: SentLoad::of(result, cell),
                 knows_linger_scope: result.workload.load.contains_key("linger_scope"),
             },
@@ -173,13 +181,19 @@ impl Excuse {
 }
 
 fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
-    let has_gained = |mark: &str| !before.method.contains(mark) && after.method.contains(mark);
+    let has_gained = |mark: Mark| !before.has(&mark) && after.has(&mark);
+    let has_gained_kind = |is_of_kind: fn(&Mark) -> bool| {
+        !before.marks().iter().any(is_of_kind) && after.marks().iter().any(is_of_kind)
+    };
+    let gained_producers = has_gained_kind(|mark| matches!(mark, Mark::Producers(_)));
+    let gained_client = has_gained_kind(Mark::is_client);
+    let gained_linger = has_gained_kind(|mark| matches!(mark, Mark::SizedLinger(_)));
     // If the earlier release did not record a value, it is assumed to differ.
     let differs = |old: Option<u64>, new: Option<u64>| old.is_none() || old != new;
     let is_one_sender = before.sent.threads == Some(1) && after.producers() == Some(1);
     [
         Rule {
-            applies: has_gained(PRODUCERS) && !is_one_sender,
+            applies: gained_producers && !is_one_sender,
             change: "independent producers",
             moves_rate: false,
             moves_batching: true,
@@ -187,49 +201,50 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
         Rule {
             // If the load has also just switched to independent producers, the rule for that switch
             // applies instead of this one.
-            applies: has_gained(CLIENT) && !has_gained(PRODUCERS),
+            applies: gained_client && !gained_producers,
             change: "the client's limits on requests",
             moves_rate: false,
-            moves_batching: after.method.contains(&format!("{CLIENT}librdkafka")),
+            moves_batching: after.has(&Mark::Librdkafka),
         },
         Rule {
-            applies: has_gained(RECORDS),
+            applies: has_gained(Mark::RecordWindow),
             change: "librdkafka's window in records",
             moves_rate: true,
             moves_batching: false,
         },
         Rule {
-            applies: has_gained(SHARED_PARTITIONS),
+            applies: has_gained(Mark::AllPartitions),
             change: "shares on all partitions",
             moves_rate: true,
             moves_batching: true,
         },
         Rule {
             // With a single partition, lingering per broker and per partition are the same.
-            applies: has_gained(BROKER_LINGER)
+            applies: has_gained(Mark::BrokerLinger)
                 && !before.knows_linger_scope
                 && after.sent.partitions != Some(1),
             change: "a linger per broker",
             // The scope of the linger can move the achieved rate, but not that of a load which has
             // also just gained independent producers, a client library or its own linger, since
             // such a load has a fixed rate.
-            moves_rate: ![PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained),
+            moves_rate: !(gained_producers || gained_client || gained_linger),
             moves_batching: true,
         },
         Rule {
-            applies: has_gained(LINGER) && differs(before.sent.linger_ns, after.sent.linger_ns),
+            applies: gained_linger && differs(before.sent.linger_ns, after.sent.linger_ns),
             change: "another linger",
             moves_rate: false,
             moves_batching: false,
         },
         Rule {
-            applies: has_gained(THREADS) && differs(before.sent.threads, after.sent.threads),
+            applies: has_gained(Mark::SizedThreads)
+                && differs(before.sent.threads, after.sent.threads),
             change: "another number of threads",
             moves_rate: false,
             moves_batching: before.producers() != after.producers(),
         },
         Rule {
-            applies: has_gained(BODIES),
+            applies: has_gained(Mark::ReusedBodies),
             change: "reused compressed batches",
             moves_rate: false,
             moves_batching: false,
@@ -237,17 +252,10 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
         Rule {
             applies: is_reread,
             change: "other settings from the same file",
-            moves_rate: has_gained(APPLICATION),
+            moves_rate: has_gained(Mark::Application),
             moves_batching: true,
         },
     ]
-}
-
-/// Returns the text that a history records as the measurement method of a capacity search:
-/// `search`, followed by the end of `method`, from where it describes the producers' client library
-/// or application. Only that part is common to all loads that the search tries.
-pub(crate) fn client_mark(method: &str) -> Option<String> {
-    Some(format!("search{}", &method[method.find(CLIENT).or(method.find(APPLICATION))?..]))
 }
 
 /// Returns the names of the settings of `result` that an earlier release may have derived
@@ -261,12 +269,13 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
         .then(|| of_file.chain(of_payload).map(|key| (*key).to_owned()).collect())
 }
 
-/// Takes the descriptions of how an earlier and a later run were measured. Returns whether only the
+/// Takes the methods of an earlier and a later run. Returns whether only the
 /// later run read a framework's configuration file, such as Spring Boot's, by the rules of that
 /// framework.
-pub(crate) fn reads_application_anew([before, after]: [Option<String>; 2]) -> bool {
-    let has_mark =
-        |method: Option<String>| method.is_some_and(|method| method.contains(APPLICATION));
+pub(crate) fn reads_application_anew([before, after]: [Option<Method>; 2]) -> bool {
+    let has_mark = |method: Option<Method>| {
+        method.is_some_and(|method| method.marks.contains(&Mark::Application))
+    };
     !has_mark(before) && has_mark(after)
 }
 

@@ -4,15 +4,16 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::runtime::measure::environment::{Cluster, RecordedEnvironment};
 use crate::analysis::compare::blocks::{
     BlockError, Blocks, Endpoint, complete_repeats, per_repeat,
 };
 use crate::analysis::compare::comparable;
+use crate::analysis::compare::marks::Method;
 use crate::analysis::compare::{method, outages};
 use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, RunResult, Samples, Status};
 use crate::analysis::statistics::bootstrap;
+use crate::runtime::measure::environment::{Cluster, RecordedEnvironment};
 use crate::runtime::measure::histogram::supported_percentiles;
 
 use super::machines::digest;
@@ -62,10 +63,15 @@ pub struct EntryCell {
     /// A description of how the cell was measured, such as its log layout and segment preparation.
     /// The field is absent if the method is that of the releases that did not record one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub method: Option<String>,
+    pub method: Option<Method>,
 }
 
 impl EntryCell {
+    /// Describes how the cell was measured, even if its release did not record that.
+    pub(super) fn method_text(&self) -> String {
+        self.method.clone().unwrap_or_else(|| method::original(&self.name)).into()
+    }
+
     pub(super) fn figure(&self, name: &str) -> Option<&Figure> {
         self.figures.iter().find(|figure| figure.name == name)
     }
@@ -228,7 +234,7 @@ fn machine_name(environment: &RecordedEnvironment) -> String {
 mod tests {
     use super::*;
     use crate::analysis::results::folder;
-    use crate::analysis::results::method::UNBROKEN_RUN;
+    use crate::analysis::results::method::Procedure;
 
     #[test]
     fn the_producers_and_replication_that_a_verdict_chose_continue_the_series_of_a_release() {
@@ -263,7 +269,7 @@ mod tests {
     #[test]
     fn larger_logs_that_a_survey_chose_continue_the_series_as_a_change_of_method() {
         let mut earlier = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
-        earlier.cells.iter_mut().for_each(|cell| cell.set_method(UNBROKEN_RUN));
+        earlier.cells.iter_mut().for_each(|cell| cell.set_procedure(Procedure::UnbrokenRun));
         let mut wide = earlier.clone();
         wide.workload.cluster.insert("segment_bytes".to_owned(), (1 << 30).into());
         let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);

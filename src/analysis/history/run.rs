@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::runtime::measure::environment::Cluster;
 use crate::analysis::compare::blocks::complete_repeats;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::upgrade::{Excuse, Load};
@@ -13,6 +12,7 @@ use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::sent_load::SentLoad;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
+use crate::runtime::measure::environment::Cluster;
 use crate::runtime::measure::machine::Facts;
 
 use super::entry::{Entry, EntryCell, EntryError, Figure, recorded_cells};
@@ -142,8 +142,7 @@ impl Run {
                 .map(|fails| (capacity.holds_per_s.round(), fails.round())),
         };
         let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
-        let method =
-            self.entry.cells.first().and_then(|cell| upgrade::client_mark(cell.method.as_ref()?));
+        let method = self.entry.cells.first().and_then(|cell| cell.method.as_ref()?.of_search());
         self.entry.cells = vec![EntryCell { name, settings, figures: vec![figure], method }];
         self.steal_percents.clear();
         self.sent_loads.truncate(1);
@@ -295,7 +294,7 @@ impl Run {
             None => SentLoad::parse(setting("load.threads"), setting("load.linger")),
         };
         Load {
-            method: cell.method.as_deref().unwrap_or_default(),
+            method: cell.method.as_ref(),
             sent,
             knows_linger_scope: setting("load.linger_scope").is_some(),
         }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::analysis::compare::comparable::Kind;
-use crate::analysis::compare::{adapted, method, outages};
+use crate::analysis::compare::{adapted, outages};
 
 use super::changes::RUNS_MIN;
 use super::entry::{Entry, Figure};
@@ -138,11 +138,11 @@ pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)
     let alternating = alternating_cells(runs, &machines);
     let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
     // The method of each series' latest run that is not a rerun.
-    let mut methods: Vec<&str> = Vec::new();
+    let mut methods: Vec<String> = Vec::new();
     for (run, machine) in runs.iter().zip(machines) {
         let entry = &run.entry;
         for cell in &entry.cells {
-            let method = cell.method.as_deref().unwrap_or(method::original(&cell.name));
+            let method = cell.method_text();
             let is_joined = joining.any_settings
                 || joining.replaced_settings
                     && !alternating.contains(&(machine, cell.name.as_str()));
@@ -168,7 +168,7 @@ pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)
                 };
                 let index = all.iter().position(is_it).unwrap_or(all.len());
                 if index == all.len() {
-                    methods.push(method);
+                    methods.push(method.clone());
                     let series = Series {
                         machine: machine.to_owned(),
                         machine_name: String::new(),
@@ -185,11 +185,11 @@ pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)
                 }
                 let (series, sources) = &mut all[index];
                 if methods[index] != method && !run.is_rerun() {
-                    let before = std::mem::replace(&mut methods[index], method);
+                    let before = std::mem::replace(&mut methods[index], method.clone());
                     series.method_changes.push(MethodChange {
                         at: series.points.len(),
-                        before: before.to_owned(),
-                        after: method.to_owned(),
+                        before,
+                        after: method.clone(),
                     });
                 }
                 series.machine_name = run.place();

@@ -1,6 +1,5 @@
 //! Describes in one line where a result was measured.
 
-
 use crate::analysis::results::schema::{RecordedEnvironment, RunResult};
 
 /// Describes the processor, kernel, file system, device and build, with `unknown` for whatever the
@@ -30,7 +29,13 @@ pub fn host(result: &RunResult) -> String {
 
 fn machine(environment: &RecordedEnvironment) -> String {
     let RecordedEnvironment { kernel, filesystem, device, .. } = environment;
-    format!("{}, Linux {}, {} on {}", processor(environment), kernel.release, filesystem.kind, device.name)
+    format!(
+        "{}, Linux {}, {} on {}",
+        processor(environment),
+        kernel.release,
+        filesystem.kind,
+        device.name
+    )
 }
 
 fn processor(environment: &RecordedEnvironment) -> String {

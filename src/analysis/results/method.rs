@@ -2,7 +2,7 @@
 //! with earlier ones when ackmark's own choice of settings changes.
 //!
 //! A survey, for example, reuses topics and runs long enough for retention to delete segments. Such
-//! a method is stored as the observation `method`.
+//! a [`Procedure`] is stored as the observation `method`.
 
 use std::time::Duration;
 
@@ -17,21 +17,45 @@ const FACTOR: &str = "method";
 /// The observation that marks a cell whose linger a survey chose to suit the number of CPUs.
 pub(crate) const SIZED_LINGER: &str = "sized_linger";
 
-/// The name of the method that measures in many short repeats (slices) on one topic, whose logs
-/// already existed before the first of them.
-pub(crate) const STANDING_TOPIC: &str = "standing topic";
-/// The method that measures one uninterrupted run, with retention and the segment size that the
-/// user would use.
-pub(crate) const UNBROKEN_RUN: &str = "full-size unbroken run";
-/// The name of the method of release 5c88aec4: one uninterrupted run, with segments shrunk until
-/// every log rolled.
-pub(crate) const SHRUNKEN_RUN: &str = "unbroken run";
-/// The name of the method that is an [`UNBROKEN_RUN`] whose logs take more than a third of the free
-/// disk space. Release e33e8d28 limited the logs of a `--need` test to that third.
-const WIDENED_RUN: &str = "unbroken run with larger logs";
-/// The name of the method that is an [`UNBROKEN_RUN`] whose replication settings are an existing
-/// cluster's own, higher defaults. Release e33e8d28 ignored those defaults.
-const REPLICATED_RUN: &str = "unbroken run with the cluster's default replication";
+/// How a cell's repeats were run, if not each on a topic of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Procedure {
+    /// Many short repeats (slices) on one topic, whose logs already existed before the first of
+    /// them.
+    StandingTopic,
+    /// One uninterrupted run, with retention and the segment size that the user would use.
+    UnbrokenRun,
+    /// The procedure of release 5c88aec4: one uninterrupted run, with segments shrunk until every
+    /// log rolled.
+    ShrunkenRun,
+    /// An unbroken run whose logs take more than a third of the free disk space. Release e33e8d28
+    /// limited the logs of a `--need` test to that third.
+    WidenedRun,
+    /// An unbroken run whose replication settings are an existing cluster's own, higher defaults.
+    /// Release e33e8d28 ignored those defaults.
+    ReplicatedRun,
+}
+
+impl Procedure {
+    const ALL: [Procedure; 5] = [
+        Procedure::StandingTopic,
+        Procedure::UnbrokenRun,
+        Procedure::ShrunkenRun,
+        Procedure::WidenedRun,
+        Procedure::ReplicatedRun,
+    ];
+
+    /// Returns the name that results and histories store.
+    fn name(self) -> &'static str {
+        match self {
+            Procedure::StandingTopic => "standing topic",
+            Procedure::UnbrokenRun => "full-size unbroken run",
+            Procedure::ShrunkenRun => "unbroken run",
+            Procedure::WidenedRun => "unbroken run with larger logs",
+            Procedure::ReplicatedRun => "unbroken run with the cluster's default replication",
+        }
+    }
+}
 
 /// The key in a result's `[load]` for the digest of its sample records, by which results are
 /// matched instead of by the file's path.
@@ -50,7 +74,7 @@ impl RunResult {
     /// sizes that the survey chose. Any such difference is recorded as a change of method.
     pub(crate) fn continue_series_of(&mut self, narrow: &Workload) {
         if self.match_by(narrow, &LOG_SIZES) {
-            self.cells.iter_mut().for_each(|cell| cell.set_method(WIDENED_RUN));
+            self.cells.iter_mut().for_each(|cell| cell.set_procedure(Procedure::WidenedRun));
         }
     }
 
@@ -60,7 +84,7 @@ impl RunResult {
     pub(crate) fn continue_cluster_series_of(&mut self, usual: &Workload) {
         self.match_by(usual, &LENGTHS);
         if self.match_by(usual, &REPLICATION) {
-            self.cells.iter_mut().for_each(|cell| cell.set_method(REPLICATED_RUN));
+            self.cells.iter_mut().for_each(|cell| cell.set_procedure(Procedure::ReplicatedRun));
         }
     }
 
@@ -175,21 +199,26 @@ impl RunResult {
 }
 
 impl Cell {
-    /// Returns the name of the cell's measurement method, or `None` if each repeat created its own
-    /// topic.
-    pub(crate) fn method(&self) -> Option<&str> {
+    /// Returns the stored name of the cell's procedure, which may be one of a later release, or
+    /// `None` if each repeat created its own topic.
+    pub(crate) fn procedure_name(&self) -> Option<&str> {
         self.observation(FACTOR).map(|seen| seen.asked.as_str())
     }
 
-    pub(crate) fn is_unbroken_run(&self) -> bool {
-        matches!(self.method(), Some(UNBROKEN_RUN | SHRUNKEN_RUN | WIDENED_RUN | REPLICATED_RUN))
+    pub(crate) fn procedure(&self) -> Option<Procedure> {
+        let name = self.procedure_name()?;
+        Procedure::ALL.into_iter().find(|procedure| procedure.name() == name)
     }
 
-    pub(crate) fn set_method(&mut self, method: &str) {
+    pub(crate) fn is_unbroken_run(&self) -> bool {
+        self.procedure().is_some_and(|procedure| procedure != Procedure::StandingTopic)
+    }
+
+    pub(crate) fn set_procedure(&mut self, procedure: Procedure) {
         self.observed.retain(|seen| seen.factor != FACTOR);
         self.observed.push(Observation::confirmed(
             FACTOR,
-            method,
+            procedure.name(),
             "the topic was created and loaded before the measurement",
         ));
     }

@@ -9,6 +9,7 @@ use super::measured::latency;
 use super::observed::{Observation, Verdict};
 use super::periods;
 use super::schema::{Cell, Latency, Status};
+use super::warnings::CellWarning;
 use crate::config::workload::Load;
 use crate::runtime::measure::catch_up::Impact;
 use crate::runtime::measure::histogram::LatencyHistogram;
@@ -155,8 +156,13 @@ pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
     }
     for found in [of_subscriptions, of_backlog] {
         let worst = found.into_iter().max_by_key(|seen| seen.verdict);
-        cell.warnings
-            .extend(worst.iter().filter(|seen| seen.is_marked()).map(Observation::warning));
+        cell.warnings.extend(
+            worst
+                .iter()
+                .filter(|seen| seen.is_marked())
+                .map(Observation::warning)
+                .map(CellWarning::Other),
+        );
         cell.observed.extend(worst);
     }
     cell.readers = (readers != Readers::default()).then_some(readers);

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,49 @@ pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
 /// The phrase that replaces [`NOT_LEVEL`] when only the JVMs' JIT compilers had not finished.
 pub(crate) const STILL_COMPILING: &str = "its JIT compiler was still busy";
 
+const SHORTER_THAN: &str = "shorter than ";
+
+/// Why a repeat counts as a burst. It is stored as its text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+#[non_exhaustive]
+pub enum BurstReason {
+    /// The repeat was not checked, because it was shorter than this, such as `5 rounds of 1m`.
+    ShorterThan(String),
+    /// Any other reason.
+    Other(String),
+}
+
+impl BurstReason {
+    pub(crate) fn join(reasons: &[BurstReason]) -> String {
+        reasons.iter().map(BurstReason::to_string).collect::<Vec<_>>().join("; ")
+    }
+}
+
+impl fmt::Display for BurstReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BurstReason::ShorterThan(needed) => write!(f, "{SHORTER_THAN}{needed}"),
+            BurstReason::Other(text) => f.write_str(text),
+        }
+    }
+}
+
+impl From<String> for BurstReason {
+    fn from(stored: String) -> BurstReason {
+        match stored.strip_prefix(SHORTER_THAN) {
+            Some(needed) => BurstReason::ShorterThan(needed.to_owned()),
+            None => BurstReason::Other(stored),
+        }
+    }
+}
+
+impl From<BurstReason> for String {
+    fn from(reason: BurstReason) -> String {
+        reason.to_string()
+    }
+}
+
 /// Whether the repeats of a cell measured a steady state or only a burst.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
@@ -30,7 +75,8 @@ pub struct SteadyState {
     /// `retention`, `device-cache` and `device-capacity`.
     pub crossed: Vec<String>,
     /// The reasons why the first repeat that was not steady counts as a burst.
-    pub reasons: Vec<String>,
+    #[schemars(with = "Vec<String>")]
+    pub reasons: Vec<BurstReason>,
     /// The details of each repeat's measured period.
     pub windows: Vec<SteadyWindow>,
 }
@@ -113,7 +159,11 @@ impl SteadyWindow {
 }
 
 impl SteadyState {
-    pub(crate) fn new(window: SteadyWindow, crossed: &[&str], reasons: Vec<String>) -> SteadyState {
+    pub(crate) fn new(
+        window: SteadyWindow,
+        crossed: &[&str],
+        reasons: Vec<BurstReason>,
+    ) -> SteadyState {
         SteadyState {
             state: if reasons.is_empty() { "steady" } else { "burst" }.to_owned(),
             crossed: crossed.iter().map(|name| (*name).to_owned()).collect(),
@@ -144,7 +194,7 @@ impl SteadyState {
                 let longest = self.windows.iter().map(|window| window.warmup_s).fold(0.0, f64::max);
                 format!("after {longest:.0} s")
             }
-            false => format!("({})", self.reasons.join("; ")),
+            false => format!("({})", BurstReason::join(&self.reasons)),
         };
         let crossed = match self.crossed.is_empty() {
             true => "no write-back or retention seen".to_owned(),

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::cpu::topology::Topology;
 use super::{CpuFacts, Environment, LimitFacts, Warning, filesystem, system_calls, text};
-use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::config::host_limits;
+use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::runtime::measure::warning;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::time::{Instant, SystemTime};
 
 use crate::analysis::results::measured::{self, Measured};
+use crate::analysis::results::method::Procedure;
 use crate::analysis::results::observed::{self, evidence::Evidence};
 use crate::analysis::results::readers::{self, ReadersMeasured};
 use crate::analysis::results::storage::Storage;
@@ -72,9 +73,8 @@ pub(crate) struct Measurements {
     pub(crate) clocks: Vec<(BrokerId, Sighting)>,
     /// Whether to sample how busy each thread is.
     pub(crate) samples_threads: bool,
-    /// The name of the measurement method, or `None` for the default method, in which each repeat
-    /// creates a topic.
-    pub(crate) method: Option<&'static str>,
+    /// How the repeats are run, or `None` if each creates a topic.
+    pub(crate) procedure: Option<Procedure>,
     /// The indexes of the cells that are deliberately not measured (see `Method::measures`). The
     /// result omits them.
     pub(crate) skipped_cells: Vec<usize>,
@@ -97,7 +97,7 @@ impl Measurements {
             power_loss_doubt: None,
             clocks: Vec::new(),
             samples_threads: false,
-            method: None,
+            procedure: None,
             skipped_cells: Vec::new(),
             warnings: Vec::new(),
         }
@@ -176,12 +176,14 @@ impl Measurements {
             stalls::complete(&mut cell, planned.acks, repeats);
             let evidence = &self.evidence[planned.index];
             outages::apply(&mut cell, &workload.faults, planned.acks, repeats, evidence);
-            if let Some(method) = self.method {
-                cell.set_method(method);
+            if let Some(procedure) = self.procedure {
+                cell.set_procedure(procedure);
             }
             readers::apply(&workload.load, &mut cell, &self.readers[planned.index]);
             if !workload.faults.is_empty() {
-                cell.warnings.extend(audit::beyond_guarantee(workload, planned));
+                cell.warnings.extend(
+                    audit::beyond_guarantee(workload, planned).map(schema::CellWarning::Other),
+                );
             }
             if let Some(reason) = &self.failures[planned.index] {
                 cell.status_reason = Some(reason.clone());

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::analysis::results::method::UNBROKEN_RUN;
+use crate::analysis::results::method::Procedure;
 use crate::analysis::results::schema;
 use crate::config::cells::Block;
 use crate::config::workload::Workload;
@@ -217,7 +217,7 @@ pub(crate) fn run_on(
             let environment = Environment::capture(Path::new("."));
             let deployment = Deployment::External(external);
             let measurements = &mut measurements;
-            measurements.method = unbroken.map(|_| UNBROKEN_RUN);
+            measurements.procedure = unbroken.map(|_| Procedure::UnbrokenRun);
             let mut slices = unbroken.map(|method| Slices { method, ..Slices::default() });
             let run = Run::new(settings, deployment, stop, progress, measurements);
             run_rounds(&mut Run { slices: slices.as_mut(), ..run })?;

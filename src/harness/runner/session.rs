@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::analysis::results::measured::Measured;
-use crate::analysis::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
+use crate::analysis::results::method::Procedure;
 use crate::analysis::results::schema::RunResult;
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::Workload;
@@ -133,8 +133,9 @@ impl Session {
             .map_err(|source| RunError::DataDirectory { directory: directory.clone(), source })?;
         Session::check(&workload, &launch, hosts)?;
         let mut measurements = Measurements::new(&workload);
-        let name = if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC };
-        measurements.method = method.warms_topics.then_some(name);
+        let procedure =
+            if method.cutoff.is_some() { Procedure::UnbrokenRun } else { Procedure::StandingTopic };
+        measurements.procedure = method.warms_topics.then_some(procedure);
         measurements.samples_threads = method.samples_threads;
         let skipped = workload.cells().into_iter().filter(|cell| !method.measures(cell));
         measurements.skipped_cells = skipped.map(|cell| cell.index).collect();
@@ -287,7 +288,8 @@ impl Repeats for Session {
         let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
         // Keep the previous workload's warnings, because one that says Kafka's warm-up ended too
         // early also applies to every later load on the same clusters.
-        (self.measurements.method, self.measurements.warnings) = (earlier.method, earlier.warnings);
+        (self.measurements.procedure, self.measurements.warnings) =
+            (earlier.procedure, earlier.warnings);
         let standing = std::mem::take(&mut self.slices.standing);
         self.slices = Slices { method, standing, ..Slices::default() };
         (self.settings.workload, self.repeats) = (workload, 0);

@@ -74,7 +74,11 @@ fn dirty_bytes_min(environment: &RecordedEnvironment) -> f64 {
 
 /// Names the write-back settings that are not Linux's defaults, and that could have made a difference
 /// to a run which dirtied `bytes` in `seconds`.
-pub(crate) fn unusual_write_back(environment: &RecordedEnvironment, seconds: f64, bytes: f64) -> Option<String> {
+pub(crate) fn unusual_write_back(
+    environment: &RecordedEnvironment,
+    seconds: f64,
+    bytes: f64,
+) -> Option<String> {
     let vm = WriteBack::of(environment);
     let has_aged = 100.0 * seconds >= vm.expiry.value.min(vm.expiry.default) as f64;
     let has_filled = bytes >= dirty_bytes_min(environment);
@@ -96,7 +100,9 @@ pub(crate) fn missing_journal(environment: &RecordedEnvironment) -> Option<Strin
 }
 
 pub(crate) fn free_page_reporting(environment: &RecordedEnvironment) -> Option<String> {
-    environment.free_page_reporting.is_true()
+    environment
+        .free_page_reporting
+        .is_true()
         .then(|| "the hypervisor takes free memory back, which slows page-cache writes".to_owned())
 }
 
@@ -117,7 +123,7 @@ pub(crate) fn warnings(environment: &RecordedEnvironment) -> impl Iterator<Item 
 pub(crate) fn directory_warnings(filesystem: &Filesystem) -> impl Iterator<Item = Warning> + use<> {
     let synchronous = synchronous_setting(filesystem)
         .map(|setting| format!("{setting}, so every write waits for the disk, even without fsync"));
-    let uncached = filesystem.has_option( &["dax", "dax=always"]).then(|| {
+    let uncached = filesystem.has_option(&["dax", "dax=always"]).then(|| {
         "the file system is mounted with `dax`, so no mode uses the page cache".to_owned()
     });
     synchronous.into_iter().chain(uncached).map(|text| Warning::new(Severity::OtherMode, text))
@@ -138,10 +144,12 @@ pub(crate) fn write_through(devices: &[&str]) -> Warning {
 
 /// Names the setting by which the file system syncs each write, if there is one.
 fn synchronous_setting(filesystem: &Filesystem) -> Option<&'static str> {
-    if filesystem.has_option( &["sync"]) {
+    if filesystem.has_option(&["sync"]) {
         Some("the file system is mounted with `sync`")
     } else {
-        filesystem.has_sync_attribute.is_true()
+        filesystem
+            .has_sync_attribute
+            .is_true()
             .then_some("the directory is synchronous (`chattr +S`)")
     }
 }
@@ -153,7 +161,9 @@ pub(crate) fn syncs_every_write(environment: &RecordedEnvironment) -> bool {
 
 /// Whether a data directory is on an overlay that returns from every sync without writing.
 pub(crate) fn ignores_syncs(environment: &RecordedEnvironment) -> bool {
-    environment.filesystems().any(|filesystem| filesystem.has_option( &["volatile", "fsync=volatile"]))
+    environment
+        .filesystems()
+        .any(|filesystem| filesystem.has_option(&["volatile", "fsync=volatile"]))
 }
 
 #[cfg(test)]
@@ -169,13 +179,16 @@ mod tests {
         let tuned = json!({
             "kernel": {"dirty_expire_centisecs": 60_000, "dirty_ratio": 0, "dirty_bytes": 9},
             "filesystem": {"kind": "ext4", "has_journal": false},
-        }).into();
+        })
+        .into();
         assert_eq!((dirty_s_max(&tuned), warnings(&tuned).count()), (605.0, 2));
         assert_eq!(
             unusual_write_back(&tuned, 60.0, 1e9).unwrap(),
             "vm.dirty_expire_centisecs=60000 (default 3000), vm.dirty_bytes=9 (default 0)"
         );
-        assert!(dirty_s_max(&json!({"kernel": {"dirty_writeback_centisecs": 0}}).into()).is_infinite());
+        assert!(
+            dirty_s_max(&json!({"kernel": {"dirty_writeback_centisecs": 0}}).into()).is_infinite()
+        );
     }
 
     #[test]
@@ -198,7 +211,8 @@ mod tests {
 
     #[test]
     fn only_settings_that_change_a_modes_promise_are_warned_of() {
-        let severities = |filesystem: Value| -> Vec<Severity> { directory_warnings(&filesystem.into()).map(|warning| warning.severity).collect()
+        let severities = |filesystem: Value| -> Vec<Severity> {
+            directory_warnings(&filesystem.into()).map(|warning| warning.severity).collect()
         };
         let mounted = |options: &str| severities(json!({"mount_options": options}));
         for options in ["rw,dirsync", "rw,async", "rw,wsync", "rw,dax=never", "discard=async"] {

@@ -53,7 +53,13 @@ pub struct Warning {
 
 impl Warning {
     pub(crate) fn new(severity: Severity, text: impl Into<String>) -> Warning {
-        Warning { severity, text: text.into(), brief: None, is_severity_inferred: false, is_cold_kafka: false }
+        Warning {
+            severity,
+            text: text.into(),
+            brief: None,
+            is_severity_inferred: false,
+            is_cold_kafka: false,
+        }
     }
 
     /// Creates a warning that a report lists, but that a summary leaves out.

@@ -24,8 +24,7 @@ pub(super) fn of(results: &[RunResult]) -> Vec<String> {
 
 /// Returns each of `warnings` and each warning about `results` once, the most important first.
 pub(crate) fn ranked(mut warnings: Vec<Warning>, results: &[RunResult]) -> Vec<String> {
-    let is_in_memory =
-        |result: &RunResult| result.environment.filesystem.is_memory();
+    let is_in_memory = |result: &RunResult| result.environment.filesystem.is_memory();
     warnings.extend(results.iter().flat_map(warning::of_result));
     warnings.extend(power_loss_doubt(results, results.iter().any(is_in_memory)));
     for result in results {

@@ -59,8 +59,11 @@ pub(crate) fn render(answer: &IsrCost) -> String {
             counted(record.findings.left_out.paused_slices, "slice")
         )));
     }
-    let mut warnings: Vec<String> =
-        answer.results.iter().flat_map(|result| result.warnings.iter().map(ToString::to_string)).collect();
+    let mut warnings: Vec<String> = answer
+        .results
+        .iter()
+        .flat_map(|result| result.warnings.iter().map(ToString::to_string))
+        .collect();
     warnings.sort();
     warnings.dedup();
     method.push(Block::Warnings(warnings));

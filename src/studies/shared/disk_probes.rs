@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::plan::REPLICAS;
-use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 use crate::analysis::statistics::chance_difference;
 use crate::analysis::statistics::median::{lower_median, median};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
+use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 
 /// The factor by which a short probe may overstate or understate a disk's speed. The value is a
 /// convention.

@@ -3,14 +3,13 @@
 
 use std::path::PathBuf;
 
-
-use crate::runtime::measure::environment::{DataDirectory, DiskIdentity, RecordedEnvironment};
 use crate::config::workload::Workload;
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::numa::{self, Seat};
 use crate::harness::machine::cpu::placement::Placement;
 use crate::harness::machine::cpu::topology::Core;
 use crate::harness::machine::host_facts::HostFacts;
+use crate::runtime::measure::environment::{DataDirectory, DiskIdentity, RecordedEnvironment};
 use crate::runtime::measure::warning::Warning;
 
 /// The data directories on this machine, each with its disk.
@@ -66,9 +65,9 @@ pub(crate) fn environment_of(facts: &[HostFacts]) -> RecordedEnvironment {
     let mut environment = facts[0].environment.clone();
     let directory = |(id, host): (usize, &HostFacts)| {
         let mut directory = DataDirectory::default();
-directory.disk = host.environment.disk.get()?.clone().into();
-directory.nodes = vec![format!("broker-{id}")].into();
-Some(directory)
+        directory.disk = host.environment.disk.get()?.clone().into();
+        directory.nodes = vec![format!("broker-{id}")].into();
+        Some(directory)
     };
     if let Some(directories) = (1..).zip(facts).map(directory).collect::<Option<Vec<_>>>() {
         environment.data_directories = directories.into();
@@ -171,6 +170,8 @@ mod tests {
                 "broker-2: b (unknown model) is mounted at /b",
             ]
         );
-        assert!(describe(&json!({ "data_directories": [{ "nodes": ["broker-1"] }] }).into()).is_empty());
+        assert!(
+            describe(&json!({ "data_directories": [{ "nodes": ["broker-1"] }] }).into()).is_empty()
+        );
     }
 }

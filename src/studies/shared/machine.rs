@@ -6,7 +6,6 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use super::request::SurveyError;
-use crate::runtime::measure::environment::OtherWork;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::host_facts::HostFacts;
@@ -14,6 +13,7 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::warm_memory::WarmMemory;
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::session::{Method, Repeats};
+use crate::runtime::measure::environment::OtherWork;
 use crate::studies::shared::disk_probes::Device;
 use crate::studies::shared::slices::Slice;
 

@@ -38,9 +38,7 @@ pub(crate) fn probe(
     let together = if one_of_each == ALL_REPLICAS { alone } else { probes.syncs(&ALL_REPLICAS)? };
     let mut drive = Drive {
         environment: disks::environment_of(&facts),
-        is_memory: facts
-            .iter()
-            .any(|host| host.environment.filesystem.is_memory()),
+        is_memory: facts.iter().any(|host| host.environment.filesystem.is_memory()),
         syncs_per_s: together.into_iter().reduce(f64::min),
         devices,
         ..Drive::default()

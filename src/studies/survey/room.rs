@@ -96,11 +96,9 @@ impl Steps<'_> {
         if step == Step::Need || sets_rates || self.planner.request.steps == [step] {
             return Err(SurveyError::Room(shortage));
         }
-        let lead = format!("no room for {}", step.label());
-        if !self.planner.record.notes.iter().any(|note| note.text.starts_with(&lead)) {
-            self.planner
-                .record
-                .note(Warning::new(Severity::Omission, format!("{lead}: it {shortage}")));
+        if self.without_room.insert(step) {
+            let text = format!("no room for {}: it {shortage}", step.label());
+            self.planner.record.note(Warning::new(Severity::Omission, text));
         }
         Ok(false)
     }
@@ -327,7 +325,10 @@ mod tests {
             let [note] = &steps.planner.record.notes[..] else {
                 panic!("{:?}", steps.planner.record.notes)
             };
-            assert!(note.text.contains("half load: it needs") && note.text.ends_with("1900 MB"), "{note}");
+            assert!(
+                note.text.contains("half load: it needs") && note.text.ends_with("1900 MB"),
+                "{note}"
+            );
         });
     }
 }

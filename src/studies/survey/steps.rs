@@ -1,6 +1,7 @@
 //! Runs one repeat of a survey's step (a group of workloads that are measured back to back), and
 //! keeps what was measured.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -52,6 +53,8 @@ pub(super) struct Steps<'a> {
     probes: Probes<'a>,
     /// The modes that have failed at the needed load.
     failed: Vec<String>,
+    /// The steps that were left out at least once for lack of memory or space.
+    pub(super) without_room: BTreeSet<Step>,
     /// The bytes that were written other than by the workloads that are open, such as by a capacity
     /// search and by the writes without brokers.
     pub(super) other_bytes: f64,
@@ -73,6 +76,7 @@ impl<'a> Steps<'a> {
             machine: probes.machine,
             probes,
             failed: Vec::new(),
+            without_room: BTreeSet::new(),
             other_bytes: 0.0,
             earlier_bytes: 0.0,
             surplus_bytes: 0.0,

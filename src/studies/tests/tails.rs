@@ -1,6 +1,6 @@
 use super::verdict::{fill, verdict};
 use super::{assert_says, details_of, survey};
-use crate::analysis::results::method::UNBROKEN_RUN;
+use crate::analysis::results::method::Procedure;
 use crate::studies::shared::compare::compare;
 use crate::studies::shared::page::pictures;
 use crate::studies::shared::questions::answer;
@@ -17,7 +17,7 @@ fn tails(cached: [u64; 9], direct: [u64; 9]) -> Survey {
         for cell in cells {
             let pauses_ms = if cell.factors.durability == "page-cache" { cached } else { direct };
             fill(cell, &pauses_ms);
-            cell.set_method(UNBROKEN_RUN);
+            cell.set_procedure(Procedure::UnbrokenRun);
         }
     })
 }
@@ -61,7 +61,7 @@ fn timelines_share_their_axis_and_a_verdicts_has_its_limit() {
     assert_eq!(axes, vec![axes[0].clone(); 4]);
 
     let mut survey = verdict("fsync", 0, 1);
-    survey.results[0].cells[0].set_method(UNBROKEN_RUN);
+    survey.results[0].cells[0].set_procedure(Procedure::UnbrokenRun);
     let picture = pictures::over_time(&survey).remove(0);
     let (class, _) = picture.legend.iter().find(|(_, name)| name == "p99 limit").expect("a key");
     assert!(picture.chart.lines.iter().any(|line| line.class == *class));

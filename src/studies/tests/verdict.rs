@@ -4,13 +4,13 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::{assert_says, details_of, printed_summary, survey};
-use crate::runtime::measure::environment::Fact;
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::measured::latency;
-use crate::analysis::results::method::UNBROKEN_RUN;
+use crate::analysis::results::method::Procedure;
 use crate::analysis::results::schema::{Cell, Counts, Interval, Status};
 use crate::analysis::results::stalls::{Cause, Pauses, Shares, Stall};
 use crate::analysis::results::steady::SteadyWindow;
+use crate::runtime::measure::environment::Fact;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::studies::shared::budget::WriteCap;
 use crate::studies::shared::disk_probes::Drive;
@@ -382,7 +382,7 @@ fn a_verdict_gives_the_shares_and_the_p99_without_pauses_but_counts_all_records(
     let mut survey = verdict("fsync", 59, 1);
     blame(&mut survey, Cause::MachinePaused);
     let cell = &mut survey.results[0].cells[0];
-    cell.set_method(UNBROKEN_RUN);
+    cell.set_procedure(Procedure::UnbrokenRun);
     let mut rest = LatencyHistogram::new();
     rest.record_n_ns(2_000_000, cell.latency.acknowledged.count / 2);
     let window = &mut cell.steady_state.get_or_insert_default().windows[0];

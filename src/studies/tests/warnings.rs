@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::verdict::{assert_is, verdict};
 use super::{printed_summary, unwrapped};
-use crate::runtime::measure::environment::DataDirectory;
 use crate::harness::machine::Warning as Fact;
+use crate::runtime::measure::environment::DataDirectory;
 use crate::runtime::measure::storage_facts;
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::need::Outcome;
@@ -22,7 +22,7 @@ fn write_through_is_stated_for_a_synced_mode_however_many_other_warnings_there_a
         let [mut typed, mut of_earlier_release] = [(); 2].map(|()| verdict(mode, 0, 1));
         typed.results[0].add_warnings([warning.clone()]);
         let result = &mut of_earlier_release.results[0];
-*result = result.with_stored_warning(&warning.text);
+        *result = result.with_stored_warning(&warning.text);
         for survey in [&mut typed, &mut of_earlier_release] {
             for number in 0..9 {
                 survey.record.note(Warning::new(Severity::Distortion, format!("note {number}")));
@@ -45,7 +45,8 @@ fn a_volume_that_syncs_every_write_is_not_shown_as_one_without_fsync() {
         let [mut typed, mut of_earlier_release] = [(); 2].map(|()| verdict("page-cache", 0, 1));
         typed.results[0].add_warnings(storage_facts::directory_warnings(&directory.filesystem));
         for survey in [&mut typed, &mut of_earlier_release] {
-            survey.results[0].environment.data_directories = vec![DataDirectory::default(), directory.clone()].into();
+            survey.results[0].environment.data_directories =
+                vec![DataDirectory::default(), directory.clone()].into();
             let summary = summary_of(survey);
             assert_eq!(summary.matches("mounted with `sync`").count(), usize::from(is_synchronous));
             assert_eq!(summary.contains("no fsync"), !is_synchronous, "{summary}");
@@ -83,7 +84,8 @@ fn unusual_names_only_what_the_run_met() {
             "cpu": {"hypervisor": true},
             "kernel": {"memory_bytes": 100e9, "dirty_background_ratio": 5},
             "free_page_reporting": true,
-        }).into();
+        })
+        .into();
         summary_of(&survey)
     };
     assert!(!summary("page-cache", 100_000_000).contains("Unusual"));

@@ -146,7 +146,7 @@ fn driven(folder: &Path, bootstrap: SocketAddr) -> RunResult {
 
 /// The warning that names what was not told.
 fn left_out(result: &RunResult) -> Option<String> {
-result.warnings.iter().map(ToString::to_string).find(|warning| warning.contains("left out"))
+    result.warnings.iter().map(ToString::to_string).find(|warning| warning.contains("left out"))
 }
 
 #[test]
@@ -179,7 +179,9 @@ fn a_cluster_of_ours_is_told_everything_wherever_it_was_started() {
     let folder = tempfile::tempdir().unwrap();
     let result = driven(folder.path(), cluster.address(1));
     assert_eq!(left_out(&result), None);
-    assert!(result.warnings.iter().any(|warning| warning.to_string().contains("started elsewhere")));
+    assert!(
+        result.warnings.iter().any(|warning| warning.to_string().contains("started elsewhere"))
+    );
     let described = command_json(cluster.address(1), &["topics", "--describe"]);
     let [topic] = &described["topics"].as_array().unwrap()[..] else { panic!("{described}") };
     for key in KAFKA_KEYS.iter().chain(&OTHER_KEYS) {

@@ -5,7 +5,6 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
-use crate::runtime::measure::environment::Fact;
 use crate::analysis::compare::blocks::{Block, Blocks, Endpoint};
 use crate::analysis::compare::comparable::{Kind, SLOWDOWN_KEY, obstacles};
 use crate::analysis::compare::gate::{self, Decision, Limits};
@@ -19,6 +18,7 @@ use crate::analysis::compare::{systems, within};
 use crate::analysis::results::folder;
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::schema::{self, Cell, ErrorCount, RunResult, Samples, Status};
+use crate::runtime::measure::environment::Fact;
 use crate::runtime::measure::histogram::{LatencyHistogram, PERCENTILES};
 
 pub(super) const LIMITS: Limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
@@ -198,17 +198,14 @@ fn what_differs_stands_against_a_comparison_by_its_kind() {
         change(&mut new);
         kinds(&base, &new)
     };
-    assert_eq!(
-        changed(|new| new.environment.device.name = "nvme9".into()),
-        [Kind::Environment]
-    );
+    assert_eq!(changed(|new| new.environment.device.name = "nvme9".into()), [Kind::Environment]);
     assert_eq!(changed(|new| new.environment.device = json!("unknown").into()), []);
     let upgraded = |new: &mut RunResult| {
- let mut stored = new.environment.to_json();
- stored["version"] = json!("99.0.0");
- new.environment = stored.into();
-};
-assert_eq!(changed(upgraded), []);
+        let mut stored = new.environment.to_json();
+        stored["version"] = json!("99.0.0");
+        new.environment = stored.into();
+    };
+    assert_eq!(changed(upgraded), []);
     assert_eq!(changed(|new| new.cells[0].samples = Samples::Batches), [Kind::Schema]);
     let mut old = base.clone();
     old.cells[0].samples = Samples::Batches;
@@ -251,7 +248,8 @@ fn a_result_without_a_newer_key_ran_with_its_default() {
 fn every_data_directory_belongs_to_the_environment() {
     let [one, other] = ["fast", "slow"].map(|model| {
         let mut result = result(&STEADY);
-        result.environment.data_directories = Fact::from_json(json!([{}, { "device": { "model": model } }]));
+        result.environment.data_directories =
+            Fact::from_json(json!([{}, { "device": { "model": model } }]));
         result
     });
     assert_eq!(kinds(&one, &one), []);

@@ -59,10 +59,12 @@ fn no_ratio_is_printed_for_a_saturated_unsettled_or_single_run() {
         result.workload.load.insert("level_window".to_owned(), json!("0s"));
     });
     check("Kafka not warmed up", |result| {
-        *result = result.with_stored_warning("kafka: after 16 windows of load its p50 was still not level");
+        *result = result
+            .with_stored_warning("kafka: after 16 windows of load its p50 was still not level");
     });
     check("Kafka not warmed up", |result| {
-        *result = result.with_stored_warning("kafka: its JIT compiler was still busy, 97 % of the time");
+        *result =
+            result.with_stored_warning("kafka: its JIT compiler was still busy, 97 % of the time");
     });
     check("Kafka restarted cold", |result| {
         let kill = json!({ "at_us": 1, "kind": "kill", "what": "" });

@@ -3,7 +3,6 @@
 use serde_json::{Value, json};
 
 use super::reports::{LIMITS, STEADY, gate_options, result};
-use crate::runtime::measure::environment::Fact;
 use crate::analysis::compare::comparable::{Kind, obstacles};
 use crate::analysis::compare::gate::{self, Decision};
 use crate::analysis::compare::report::compare;
@@ -11,6 +10,7 @@ use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::text;
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::environment::Fact;
 use crate::runtime::measure::histogram::LatencyHistogram;
 
 fn gated(base: &RunResult, new: &RunResult) -> (Decision, String) {
@@ -56,8 +56,10 @@ fn another_cluster_size_or_encryption_is_another_environment() {
         result
     };
     let released = |address: &str| {
- local.with_stored_warning(&format!("the cluster at {address} was started elsewhere: its engine"))
-};
+        local.with_stored_warning(&format!(
+            "the cluster at {address} was started elsewhere: its engine"
+        ))
+    };
     let base = on(json!({"bootstrap": "a:1", "id": "x", "brokers": ["a:1", "b:1"]}));
     for (new, is_same) in [
         (on(json!({"bootstrap": "b:1", "id": "x", "brokers": ["a:1", "b:1"]})), true),

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::reports::{LIMITS, STEADY, gate_options, result};
 use crate::analysis::compare::gate::Decision::{Inconclusive, Pass, Regression};
 use crate::analysis::compare::gate::judge;
+use crate::analysis::compare::marks::Method;
 use crate::analysis::compare::report::compare;
 use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::text;
@@ -14,13 +15,13 @@ use crate::analysis::results::sent_load::SentLoad;
 
 const MILLISECOND_NS: u64 = 1_000_000;
 
-fn load(method: &str, threads: u64, linger_ms: u64) -> Load<'_> {
+fn load(method: &Method, threads: u64, linger_ms: u64) -> Load<'_> {
     let sent = SentLoad {
         threads: Some(threads),
         linger_ns: Some(linger_ms * MILLISECOND_NS),
         partitions: Some(6),
     };
-    Load { method, sent, knows_linger_scope: false }
+    Load { method: Some(method), sent, knows_linger_scope: false }
 }
 
 /// In each case the baseline has one load generator thread, a linger of 5 ms and a latency of 10
@@ -46,8 +47,8 @@ fn each_rule_excuses_a_latency_up_to_its_bound_and_only_if_the_load_differs() {
         ("", ", linger of 5ms", 1, 5, None),
         ("", "journal, compressed bodies reused", 1, 5, None),
     ] {
-        let after = format!("{before}{gained}");
-        let excuse = Excuse::between(load(before, 1, 5), load(&after, threads, linger_ms), false);
+        let (before, after) = (Method::from(before), Method::from(format!("{before}{gained}")));
+        let excuse = Excuse::between(load(&before, 1, 5), load(&after, threads, linger_ms), false);
         assert_eq!(excuse.is_some(), bound_ms.is_some(), "{after}");
         if let Some((excuse, bound_ms)) = excuse.zip(bound_ms) {
             let covers = |new_ms: f64| excuse.covers(10e6, 1e6 * new_ms, false);
@@ -58,10 +59,11 @@ fn each_rule_excuses_a_latency_up_to_its_bound_and_only_if_the_load_differs() {
 
 #[test]
 fn a_linger_per_broker_excuses_neither_a_single_partition_nor_the_fixed_rate_of_a_verdict() {
-    let moves_rate = |method, partitions| {
-        let mut after = load(method, 1, 5);
+    let moves_rate = |method: &str, partitions| {
+        let [plain, method] = ["", method].map(Method::from);
+        let mut after = load(&method, 1, 5);
         after.sent.partitions = Some(partitions);
-        Excuse::between(load("", 1, 5), after, false).map(|excuse| excuse.moves_rate)
+        Excuse::between(load(&plain, 1, 5), after, false).map(|excuse| excuse.moves_rate)
     };
     assert_eq!(moves_rate(", linger per broker", 6), Some(true));
     assert_eq!(moves_rate(", linger per broker", 1), None);

@@ -13,7 +13,7 @@ use crate::analysis::compare::reason::Reason;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
 use crate::analysis::compare::upgrade::Excuse;
-use crate::analysis::compare::{adapted, method, outages};
+use crate::analysis::compare::{adapted, outages};
 use crate::analysis::statistics::bootstrap::Estimate;
 use crate::runtime::measure::histogram::Percentile;
 
@@ -161,8 +161,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             }
             continue;
         };
-        let [before, after] = [latest, cell]
-            .map(|cell| cell.method.as_deref().unwrap_or(method::original(&cell.name)));
+        let [before, after] = [latest, cell].map(|cell| cell.method_text());
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
         }

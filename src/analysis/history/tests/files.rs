@@ -106,8 +106,8 @@ fn a_new_version_continues_the_series_and_a_new_device_begins_one() {
     let base = Entry::new(&stored(), "a").unwrap();
     let mut newer = stored();
     let mut environment = newer.environment.to_json();
-environment["version"] = json!("99.0.0");
-newer.environment = environment.into();
+    environment["version"] = json!("99.0.0");
+    newer.environment = environment.into();
     newer.environment.fingerprint = "ffffffffffffffff".into();
     assert_eq!(Entry::new(&newer, "b").unwrap().machine, base.machine);
     let mut moved = stored();

@@ -293,7 +293,7 @@ fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caug
             .iter()
             .map(|level| {
                 let mut run = run(history.len(), *level);
-                run.entry.cells[0].method = Some(method.to_owned());
+                run.entry.cells[0].method = Some(method.into());
                 let decision = judged(&history, &run).decision;
                 history.push(run);
                 decision == Outcome::Judged(Regression)
@@ -323,7 +323,7 @@ fn a_corrected_client_begins_a_new_level_only_if_its_load_changed() {
         let reread_settings = Some(vec!["in_flight_max".to_owned()]);
         let mut run = Run { workload_settings: window(count), reread_settings, ..run };
         run.entry.cells[0].settings = String::from(count);
-        run.entry.cells[0].method = Some(format!("segments, client any{mark}"));
+        run.entry.cells[0].method = Some(format!("segments, client any{mark}").into());
         run
     };
     let history: Vec<_> = steady(10).into_iter().map(|run| of_release(run, "5", "")).collect();

@@ -17,14 +17,14 @@ fn rebooted(drive: &str, reserved_pages: u64) -> RunResult {
     let mut result = folder::load(&Path::new(RELEASE).join("result.json.gz")).unwrap();
     result.run_id = format!("{drive}-{reserved_pages}");
     result.environment.device.name = drive.into();
-let memory_bytes = result.environment.kernel.memory_bytes.copied().unwrap() as u64;
-with(result, "/kernel/memory_bytes", json!(memory_bytes - 4096 * reserved_pages))
+    let memory_bytes = result.environment.kernel.memory_bytes.copied().unwrap() as u64;
+    with(result, "/kernel/memory_bytes", json!(memory_bytes - 4096 * reserved_pages))
 }
 
 fn with(mut result: RunResult, pointer: &str, value: Value) -> RunResult {
     let mut environment = result.environment.to_json();
-*environment.pointer_mut(pointer).unwrap() = value;
-result.environment = environment.into();
+    *environment.pointer_mut(pointer).unwrap() = value;
+    result.environment = environment.into();
     result
 }
 
@@ -49,7 +49,8 @@ fn a_history_of_a_release_goes_on_after_reboots_and_other_machines_stay_apart() 
         assert_eq!(obstacles(&runs[0].1, result).is_empty(), *is_same, "{}", result.run_id);
         let entry = Entry::new(result, "commit").unwrap();
         assert!(match has_facts {
-            true => append_with_machine(folder.path(), &entry, &result.environment.to_json()).unwrap(),
+            true =>
+                append_with_machine(folder.path(), &entry, &result.environment.to_json()).unwrap(),
             false => append(folder.path(), &entry).unwrap(),
         });
     }

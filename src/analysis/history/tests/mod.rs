@@ -62,7 +62,7 @@ fn entry(index: usize, p50_us: f64) -> Entry {
 fn a_change_of_method_is_no_regression_and_a_later_regression_is_found() {
     let run = |index: usize| {
         let mut run = entry(index, [100.0, 200.0, 300.0][index / 10] + (index % 3) as f64);
-        run.cells[0].method = (index >= 10).then(|| "segments, fallocate".to_owned());
+        run.cells[0].method = (index >= 10).then(|| "segments, fallocate".into());
         run
     };
     let series = super::series::of(&(0..30).map(run).collect::<Vec<_>>(), 0.03, 1);

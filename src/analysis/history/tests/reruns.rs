@@ -44,7 +44,7 @@ fn reruns_neither_end_a_regression_nor_show_as_an_improvement() {
 #[test]
 fn a_step_across_reruns_names_the_commits_on_either_side_of_them() {
     let mut runs = bisected(12, true);
-    runs[13].entry.cells[0].method = Some("an older method".to_owned());
+    runs[13].entry.cells[0].method = Some("an older method".into());
     let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
     assert!(text.contains("1 change in") && text.contains("between c11 and c17 on"), "{text}");
 }

@@ -3,12 +3,12 @@ use std::path::Path;
 use serde_json::json;
 
 use super::entry;
-use crate::runtime::measure::environment::Fact;
 use crate::analysis::history::file::{HistoryError, HistoryFile, load_runs, path};
 use crate::analysis::history::run::Run;
 use crate::analysis::history::{entry::Entry, page, text, trend};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::environment::Fact;
 
 fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
     HistoryFile::open(folder, &run.entry.workload)?.append(run)

@@ -19,7 +19,7 @@ fn with_one_thread(runs: usize) -> Vec<Run> {
 
 fn sized(index: usize, threads: u64, p50_us: f64) -> Run {
     let mut run = run(index, p50_us);
-    run.entry.cells[0].method = Some("segments, threads sized to the load".to_owned());
+    run.entry.cells[0].method = Some("segments, threads sized to the load".into());
     run.sent_loads =
         vec![SentLoad { threads: Some(threads), linger_ns: Some(0), partitions: Some(1) }];
     run

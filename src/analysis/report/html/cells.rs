@@ -45,7 +45,7 @@ pub(super) fn section(run: &str, result: &RunResult, cell: &Cell) -> Block {
     gallery.extend([repeats(cell), counts(cell)]);
     let reason = cell.status_reason.iter().map(|reason| format!("partial: {reason}"));
     let blocks = vec![
-        Block::Warnings(reason.chain(cell.warnings.iter().cloned()).collect()),
+        Block::Warnings(reason.chain(cell.warnings.iter().map(ToString::to_string)).collect()),
         Block::Labelled(facts(cell)),
         distributions(cell),
         Block::Gallery(gallery),

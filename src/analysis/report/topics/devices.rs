@@ -1,12 +1,11 @@
 //! Reports the activity of the devices and describes the data directories.
 
-
 use super::listing;
-use crate::runtime::measure::environment::DataDirectory;
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::numbers;
 use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::schema::RunResult;
+use crate::runtime::measure::environment::DataDirectory;
 
 const UNKNOWN: &str = "unknown";
 const COLUMNS: [&str; 6] =
@@ -51,7 +50,8 @@ pub(super) fn directories(result: &RunResult) -> Block {
         let storage = format!("{}, device {}", directory.filesystem.kind, directory.device.name);
         let mut parts = vec![directory.nodes.get()?.join(", "), storage];
         for size in ["4KiB", "1MiB"] {
-            let time = directory.synced_write_p50_ns.get().and_then(|times| times.get(size)?.copied());
+            let time =
+                directory.synced_write_p50_ns.get().and_then(|times| times.get(size)?.copied());
             parts.extend(time.map(|ns| format!("{size} synced in {}", numbers::latency(ns))));
         }
         let fill = directory.preconditioning.fill.copied();

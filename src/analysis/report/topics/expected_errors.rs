@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::analysis::results::schema::{Cell, RunResult};
+use crate::analysis::results::schema::{Cell, CellWarning, RunResult};
 
 /// The errors of a partition that has too few replicas in its ISR.
 const BELOW_MIN_ISR: [&str; 2] = ["NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"];
@@ -40,10 +40,10 @@ fn is_expected(result: &RunResult, cell: &Cell, error: &str) -> bool {
 }
 
 /// Returns whether the [`summary`] line replaces this `warning` of `cell`.
-pub(super) fn covers(result: &RunResult, cell: &Cell, warning: &str) -> bool {
-    let mut errors = cell.errors.iter();
-    errors
-        .any(|(error, count)| count.describe(error) == warning && is_expected(result, cell, error))
+pub(super) fn covers(result: &RunResult, cell: &Cell, warning: &CellWarning) -> bool {
+    let CellWarning::Failed { error, batches } = warning else { return false };
+    cell.errors.get(error).is_some_and(|count| count.batches == *batches)
+        && is_expected(result, cell, error)
 }
 
 /// Returns the line for the expected errors of all cells, if there were any.

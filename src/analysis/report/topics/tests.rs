@@ -2,6 +2,7 @@ use super::*;
 use crate::analysis::report::document::{WIDTH, text};
 use crate::analysis::report::entries::statistic;
 use crate::analysis::report::terminal;
+use crate::analysis::results::schema::CellWarning;
 use crate::analysis::results::schema::{Check, ErrorCount, Event, Latency};
 use crate::analysis::results::stalls::Pauses;
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
@@ -104,7 +105,7 @@ fn the_brief_report_warns_of_a_burst_and_of_pauses_in_place_of_their_sections() 
             let pauses =
                 Pauses { watched_ns: 1_000_000, paused_ns, unpaused_histogram_v2_deflate_base64 };
             let window = SteadyWindow { pauses: Some(pauses), ..SteadyWindow::default() };
-            let reasons = reasons.iter().map(|reason| (*reason).to_owned()).collect();
+            let reasons = reasons.iter().map(|reason| (*reason).to_owned().into()).collect();
             cell.steady_state = Some(SteadyState::new(window, &[], reasons));
         });
         result.cells[0].steady_state = None;
@@ -182,7 +183,8 @@ fn only_the_errors_that_an_injected_fault_explains_share_a_line() {
         result.workload.fault.push([("kind".to_owned(), planned.into())].into());
         for (cell, batches) in result.cells.iter_mut().zip([2, 3]) {
             let count = ErrorCount { batches, records: batches };
-            cell.warnings.push(count.describe(error));
+            cell.warnings
+                .push(CellWarning::Failed { error: error.to_string(), batches: count.batches });
             cell.errors.insert(error.to_owned(), count);
             cell.repeats[0].errors.insert(error.to_owned(), count);
             let (kind, what) = (injected.to_owned(), String::new());

@@ -7,7 +7,8 @@ use super::expected_errors;
 use super::overview::UNTIL_STEADY;
 use crate::analysis::report::words::counted;
 use crate::analysis::report::{numbers, traffic};
-use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
+use crate::analysis::results::schema::{Cell, CellWarning, Repeat, RunResult, Status};
+use crate::analysis::results::steady::BurstReason;
 use crate::analysis::results::traffic::Purpose;
 
 /// The CPU steal in a repeat, in percent, above which the report warns (spec/measurement.md M40).
@@ -33,11 +34,12 @@ pub fn of(result: &RunResult) -> Vec<String> {
 
 /// Returns the warnings stored in the cells. A warning that several cells share is given once.
 fn of_cells(result: &RunResult) -> Vec<String> {
-    let mut by_text: BTreeMap<&str, Vec<&Cell>> = BTreeMap::new();
+    let mut by_text: BTreeMap<String, Vec<&Cell>> = BTreeMap::new();
     for cell in &result.cells {
-        let is_unexpected = |warning: &&String| !expected_errors::covers(result, cell, warning);
+        let is_unexpected =
+            |warning: &&CellWarning| !expected_errors::covers(result, cell, warning);
         for warning in cell.warnings.iter().filter(is_unexpected) {
-            by_text.entry(warning).or_default().push(cell);
+            by_text.entry(warning.to_string()).or_default().push(cell);
         }
     }
     let partial = result.cells.iter().filter(|cell| cell.status == Status::Partial);
@@ -123,7 +125,7 @@ pub(crate) fn bursts(result: &RunResult) -> Option<String> {
     let is_stored = result.workload.load.get("duration").is_some_and(|value| value == UNTIL_STEADY);
     let mut reasons =
         cells.iter().flat_map(|cell| &cell.steady_state).flat_map(|state| &state.reasons);
-    let cause = match reasons.all(|reason| reason.starts_with("shorter than")) {
+    let cause = match reasons.all(|reason| matches!(reason, BurstReason::ShorterThan(_))) {
         true => "the measurements were too short to check for a steady state",
         false => "no steady state was confirmed",
     };

@@ -8,15 +8,15 @@
 mod series;
 mod views;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::measured::{self, total_counts, total_errors};
 use super::observed::Observation;
-use super::schema::{Cell, CellLatency, Latency, Rate, Repeat, RunResult, Status};
+use super::schema::{Cell, CellLatency, CellWarning, Latency, Rate, Repeat, RunResult, Status};
 use super::stalls::Pauses;
 use super::steady::{SteadyState, SteadyWindow};
-use crate::runtime::measure::warning;
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
+use crate::runtime::measure::warning;
 
 /// Merges `runs` into one result. There must be at least one run, and each must have a cell with a
 /// repeat. `has_one_topic` says whether all runs wrote to the same topic.
@@ -169,6 +169,8 @@ fn worst_observations(cells: &[&Cell]) -> Vec<Observation> {
     worst
 }
 
-fn distinct<'a>(warnings: impl Iterator<Item = &'a String>) -> Vec<String> {
-    warnings.into_iter().collect::<BTreeSet<_>>().into_iter().cloned().collect()
+/// Returns each of `warnings` once, in the order of their texts.
+fn distinct<'a>(warnings: impl Iterator<Item = &'a CellWarning>) -> Vec<CellWarning> {
+    let by_text: BTreeMap<_, _> = warnings.map(|warning| (warning.to_string(), warning)).collect();
+    by_text.into_values().cloned().collect()
 }

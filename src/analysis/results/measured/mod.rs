@@ -29,6 +29,7 @@ use super::group::{self, Watched};
 use super::isr::isr;
 use super::schema;
 use super::traffic::{Flow, traffic};
+use super::warnings::CellWarning;
 use super::warnings::warnings;
 
 /// The largest relative difference at p50 between the sum of a record's stages and its latency that
@@ -165,11 +166,12 @@ pub fn cell(
         steady_state: None,
     };
     cell.warnings = warnings(&cell);
-    cell.warnings.extend(group::warnings(repeats.iter().filter_map(|one| one.group.as_ref())));
+    let of_group = group::warnings(repeats.iter().filter_map(|one| one.group.as_ref()));
+    cell.warnings.extend(of_group.into_iter().map(CellWarning::Other));
     if repeats.iter().any(|repeat| repeat.is_commit_a_consumers) {
         let words = "the leader does not report when it commits, so a record counts as committed once a \
              consumer has it";
-        cell.warnings.push(words.to_owned());
+        cell.warnings.push(CellWarning::Other(words.to_owned()));
     }
     cell
 }

@@ -23,6 +23,10 @@ fn planned() -> (Workload, Vec<Planned>) {
     (workload, cells)
 }
 
+fn warning_lines(cell: &schema::Cell) -> String {
+    cell.warnings.iter().map(|warning| format!("{warning}\n")).collect()
+}
+
 #[test]
 fn a_doubt_withdraws_the_promise_of_synced_cells_and_of_no_others() {
     let (workload, planned) = planned();
@@ -180,7 +184,7 @@ fn stages_that_add_up_agree_and_others_are_said_not_to() {
     bad.acknowledged.record_n_ns(200 * US, 100);
     let bad = cell(&workload, &cells[0], &[bad], None);
     assert_eq!(bad.reconciliation.agrees, Some(false));
-    assert!(bad.warnings.iter().any(|warning| warning.contains("do not account")));
+    assert!(bad.warnings.iter().any(|warning| warning.to_string().contains("do not account")));
 }
 
 #[test]
@@ -212,7 +216,7 @@ fn overload_and_loss_are_called_by_name() {
     let error = schema::ErrorCount { batches: 3, records: 3 };
     slow.errors.insert("NOT_ENOUGH_REPLICAS".to_owned(), error);
     let cell = cell(&workload, &cells[0], &[slow, repeat(1, 100, 100 * US)], None);
-    let warnings = cell.warnings.join("\n");
+    let warnings = warning_lines(&cell);
     assert!(warnings.contains("overloaded, less was achieved than offered"), "{warnings}");
     assert!(warnings.contains("7 never sent"), "{warnings}");
     assert!(warnings.contains("3 batches failed with NOT_ENOUGH_REPLICAS"), "{warnings}");
@@ -228,12 +232,10 @@ fn a_shortfall_that_failed_records_explain_is_not_overload() {
             faulty.counts.failed_records = ((asked - 100.0) * failed_share) as u64;
             faulty
         });
-        cell(&workload, &cells[0], &repeats, None).warnings.join("\n")
+        warning_lines(&cell(&workload, &cells[0], &repeats, None))
     };
     assert!(!warnings(1.0).contains("overloaded"), "{}", warnings(1.0));
     assert!(warnings(0.5).contains("overloaded"), "{}", warnings(0.5));
-    let one = schema::ErrorCount { batches: 1, records: 9 };
-    assert_eq!(one.describe("TIMEOUT"), "1 batch failed with TIMEOUT");
 }
 
 #[test]
@@ -257,7 +259,7 @@ fn a_member_that_is_refused_is_named_with_the_code() {
     };
     let cell = cell(&workload, &workload.cells()[0], &[one(0), one(1)], None);
     let told = "the coordinator refused member 4: INVALID_SESSION_TIMEOUT (26)";
-    let count = cell.warnings.iter().filter(|warning| *warning == told).count();
+    let count = cell.warnings.iter().filter(|warning| warning.to_string() == told).count();
     assert_eq!(count, 1, "once for all repeats: {:?}", cell.warnings);
 }
 
@@ -299,7 +301,11 @@ fn a_cell_s_events_are_pooled_over_its_repeats_and_kept_up_to_a_bound() {
     let interval = &isr.intervals[0];
     assert_eq!((&*interval.name, interval.symbol.as_deref()), ("under_min_isr", Some("U")));
     assert_eq!(interval.latency.count, EVENTS_MAX as u64 + 3);
-    assert!(cell.warnings.iter().any(|warning| warning.starts_with("2 ISR events were lost")));
+    assert!(
+        cell.warnings
+            .iter()
+            .any(|warning| warning.to_string().starts_with("2 ISR events were lost"))
+    );
     let json = serde_json::to_string(isr).expect("plain values");
     assert_eq!(serde_json::from_str::<super::super::isr::Isr>(&json).expect("as written"), *isr);
 }

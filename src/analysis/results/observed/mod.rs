@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
-use super::warnings::{ACHIEVED_FRACTION_MIN, OVERLOADED};
+use super::warnings::{ACHIEVED_FRACTION_MIN, CellWarning};
 use crate::analysis::results::client_marks::REUSED_BODIES;
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
@@ -236,12 +236,12 @@ pub(crate) fn apply(
     if is_explained
         || cell.observation("rate").is_some_and(|seen| seen.verdict == Verdict::Confirmed)
     {
-        cell.warnings.retain(|warning| warning != OVERLOADED);
+        cell.warnings.retain(|warning| *warning != CellWarning::Overloaded);
     }
     let is_overloaded = cell.is_overloaded();
     let marked = cell.observed.iter().filter(|seen| seen.is_marked());
     let unsaid = marked.filter(|seen| !(is_overloaded && seen.factor == "rate"));
-    cell.warnings.extend(unsaid.map(Observation::warning));
+    cell.warnings.extend(unsaid.map(Observation::warning).map(CellWarning::Other));
     if cell.differs_in("durability") {
         "NOT SHOWN: the brokers ran in another durability mode".clone_into(&mut cell.guarantee);
     }

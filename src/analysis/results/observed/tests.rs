@@ -91,7 +91,7 @@ fn observed_in(
 }
 
 fn warns(cell: &Cell, words: &str) -> bool {
-    cell.warnings.iter().any(|warning| warning.contains(words))
+    cell.warnings.iter().any(|warning| warning.to_string().contains(words))
 }
 
 const REMOTE: &str = "[cluster]\nreplication = \"remote-wal\"";
@@ -159,7 +159,7 @@ fn every_factor_has_an_observation_or_a_stated_reason() {
         read_from_store(measured, 100);
         evidence.holds = Some(held_for_the_controller());
     });
-    assert_eq!(cell.warnings, [""; 0]);
+    assert_eq!(cell.warnings, []);
     for factor in keys::factors() {
         assert!(table::rule(factor.key).is_some(), "{} has no row in RULES", factor.key);
     }
@@ -190,7 +190,7 @@ fn a_cell_that_reuses_bodies_says_how_often() {
     });
     let found = cell.observation(REUSED_BODIES).unwrap();
     assert_eq!(found.observed.as_deref(), Some("reused in 99.5 % of the batches"));
-    assert_eq!(cell.warnings, [""; 0]);
+    assert_eq!(cell.warnings, []);
 }
 
 #[test]

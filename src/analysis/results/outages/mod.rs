@@ -23,6 +23,7 @@ use self::timing::Timing;
 use super::measured::Measured;
 use super::observed::evidence::Evidence;
 use super::schema::Cell;
+use super::warnings::CellWarning;
 use crate::config::workload::Fault;
 use crate::kafka::types::Acks;
 
@@ -167,7 +168,7 @@ pub(crate) fn apply(
     if !has_recovered {
         let warning = "an outage lasted until the next fault or the end of the load: raise the \
                        fault's `every` or load.duration";
-        cell.warnings.push(warning.to_owned());
+        cell.warnings.push(CellWarning::Other(warning.to_owned()));
     }
 }
 

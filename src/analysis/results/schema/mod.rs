@@ -14,6 +14,7 @@ mod group;
 mod latency;
 mod repeat;
 
+pub use super::warnings::CellWarning;
 pub use crate::config::keys::replication::factors::Factors;
 pub use crate::runtime::measure::environment::RecordedEnvironment;
 pub use crate::runtime::measure::warning::Warning;
@@ -235,7 +236,8 @@ pub struct Cell {
     pub repeats: Vec<Repeat>,
     /// Caveats that apply to this cell's measurements.
     #[serde(default)]
-    pub warnings: Vec<String>,
+    #[schemars(with = "Vec<String>")]
+    pub warnings: Vec<CellWarning>,
     /// The storage activity of the brokers' logs; absent if the brokers do not report it. Releases
     /// without this key used the `segments` layout, with `fallocate` in the page-cache modes and
     /// `zero-fill` in the others.

@@ -5,10 +5,10 @@ use std::path::Path;
 
 use super::telemetry::Sensors;
 use super::{DeviceFacts, device_node};
-use crate::runtime::measure::environment::DiskIdentity;
 use crate::harness::machine::kernel::has_thread;
 use crate::harness::machine::text;
 use crate::runtime::measure::block_device::stack::Sysfs;
+use crate::runtime::measure::environment::DiskIdentity;
 use crate::runtime::measure::mounts::{MOUNTS, mount_of};
 
 /// The most member disks that a description lists by name.

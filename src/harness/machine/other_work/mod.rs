@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use self::counters::{Activity, Disks};
 use super::filesystem::write_back;
 use super::samplers::interference::ProcessTraffic;
-use crate::runtime::measure::environment::OtherWork;
 use crate::runtime::measure::block_device::stack::Sysfs;
+use crate::runtime::measure::environment::OtherWork;
 use crate::runtime::measure::warning::{Severity, Warning};
 
 /// The advice that replaces any advice to get a faster disk.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::runtime::measure::environment::{Cluster, Fact};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
+use crate::runtime::measure::environment::{Cluster, Fact};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 

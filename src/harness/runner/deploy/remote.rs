@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 use crate::analysis::results::schema::RunResult;
 use crate::config::hosts::HostFile;
 use crate::config::workload::Cluster as Settings;
@@ -20,6 +19,7 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::monitor::{Directory, Request};
 use crate::harness::machine::{Environment, Warning};
 use crate::harness::runner::run::RunError;
+use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 use crate::runtime::measure::{storage_facts, warning};
 
 const LOAD_GENERATOR_MACHINE: &str = "the load generator's machine";
@@ -275,6 +275,9 @@ mod tests {
             "other_work": [1],
             "driver": { "cpu": "local" },
         });
-        assert_eq!(joined(&json!({ "cpu": "remote" }).into(), &recorded.into()).to_json(), expected);
+        assert_eq!(
+            joined(&json!({ "cpu": "remote" }).into(), &recorded.into()).to_json(),
+            expected
+        );
     }
 }

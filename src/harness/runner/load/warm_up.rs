@@ -100,8 +100,8 @@ impl BlockRun<'_, '_> {
                 self.run.progress.note(&words);
                 let brief = "Kafka's warm-up ended before it had settled: it may get faster";
                 let mut warning = Warning::new(Severity::Distortion, words).with_brief(brief);
-warning.is_cold_kafka = true;
-self.run.measurements.warnings.push(warning);
+                warning.is_cold_kafka = true;
+                self.run.measurements.warnings.push(warning);
                 return Ok(());
             }
             if medians_ns.len().is_multiple_of(WINDOWS) {

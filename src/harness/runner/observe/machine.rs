@@ -86,13 +86,16 @@ impl MachineUse {
 
     pub(crate) fn apply(&self, cell: &mut schema::Cell, until_steady: bool) {
         for device in self.devices.iter().filter(|device| device.throttled == Some(true)) {
-            cell.warnings.push(format!("{} throttled or overheated", device.name));
+            cell.warnings.push(schema::CellWarning::Other(format!(
+                "{} throttled or overheated",
+                device.name
+            )));
         }
         if until_steady && self.steady_state.as_ref().is_some_and(|state| !state.reasons.is_empty())
         {
-            cell.warnings.push(
+            cell.warnings.push(schema::CellWarning::Other(
                 "no steady state was reached: the measurements describe only a burst".to_owned(),
-            );
+            ));
         }
         cell.devices.clone_from(&self.devices);
         cell.timeline.clone_from(&self.timeline);

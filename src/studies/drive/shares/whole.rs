@@ -6,11 +6,11 @@ use serde_json::Value;
 
 use super::ledger::{self, Ledger};
 use super::{SHARES_MAX, Share, roll_call};
-use crate::runtime::measure::warning;
 use crate::analysis::results::concurrent;
 use crate::analysis::results::schema::{Latency, Repeat};
 use crate::config::units::duration_from_str;
 use crate::runtime::measure::histogram::HistogramError;
+use crate::runtime::measure::warning;
 use crate::studies::drive::cluster::Cluster;
 use crate::studies::shared::findings::verdict::ModeVerdict;
 use crate::studies::shared::judge::evidence::Evidence;

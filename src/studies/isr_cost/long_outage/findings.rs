@@ -133,7 +133,7 @@ pub(in crate::studies::isr_cost) fn copying_doubt(result: &RunResult) -> Option<
     let caught_up_ns = 1_000 * outage.at_us + outage.fault_ns + details.late_after_return_ns;
     let cached_bytes = bytes_per_s * caught_up_ns as f64 / 1e9;
     let warm_bytes = result.environment.warm_memory_bytes.copied();
-let is_warm = warm_bytes.is_some_and(|bytes| bytes as f64 >= cached_bytes);
+    let is_warm = warm_bytes.is_some_and(|bytes| bytes as f64 >= cached_bytes);
     let is_buffered = !factors.durability.starts_with("direct");
     let cause = free_page_reporting(&result.environment).filter(|_| is_buffered && !is_warm)?;
     Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))

@@ -4,6 +4,7 @@
 use super::latency::Series;
 use super::{Rounds, find};
 use crate::analysis::results::schema::Interval;
+use crate::analysis::results::steady::BurstReason;
 use crate::kafka::types::LogLayout;
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::plan::REPLICAS;
@@ -66,7 +67,7 @@ impl Steady {
         };
         let megabytes_per_s = Figure::of(&(1..=5).map(rate).collect::<Rounds>())?;
         let state = cell.steady_state.as_ref()?;
-        let doubt = (state.state != "steady").then(|| state.reasons.join("; "));
+        let doubt = (state.state != "steady").then(|| BurstReason::join(&state.reasons));
         let seconds = seconds + cell.warmup_s().unwrap_or(0.0) as u64;
         let written =
             cell.storage.as_ref().and_then(|repeat| repeat.counts.get("payload_bytes")).copied();

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use serde_json::Value;
 
 use super::{counted, mode_label};
-use crate::analysis::results::schema::{Cell, Repeat, RunResult};
+use crate::analysis::results::schema::{Cell, CellWarning, Repeat, RunResult};
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::findings::is_max_throughput;
@@ -162,8 +162,9 @@ fn raised(survey: &Survey) -> Vec<Warning> {
 
 /// Returns whether `warning` is about errors that the faults injected during the measurement `cell`
 /// are meant to cause.
-fn is_provoked(cell: &Cell, warning: &str) -> bool {
-    !cell.is_steady() && PROVOKED_ERRORS.iter().any(|error| warning.contains(error))
+fn is_provoked(cell: &Cell, warning: &CellWarning) -> bool {
+    let CellWarning::Failed { error, .. } = warning else { return false };
+    !cell.is_steady() && PROVOKED_ERRORS.iter().any(|family| error.contains(family))
 }
 
 /// Returns the warnings that change how the measurements should be read, and separately those that
@@ -289,13 +290,14 @@ fn culprit(cause: &Cause, slices: &[&Value]) -> String {
 /// Lists the warnings of the individual cells (combinations of a workload's matrix values), each
 /// with the cells that raised it. Warnings that differ only in their numbers are listed once.
 fn of_cells(survey: &Survey) -> Vec<String> {
-    let mut kinds: BTreeMap<String, (&str, BTreeMap<&str, Vec<String>>)> = BTreeMap::new();
+    let mut kinds: BTreeMap<String, (String, BTreeMap<&str, Vec<String>>)> = BTreeMap::new();
     for result in &survey.results {
         let part = result.workload.name.trim_start_matches("survey-");
         for cell in &result.cells {
             let name =
                 format!("{} acks={}", mode_label(&cell.factors.durability), cell.factors.acks);
             for warning in cell.warnings.iter().filter(|warning| !is_provoked(cell, warning)) {
+                let warning = warning.to_string();
                 let kind = warning.replace(|c: char| c.is_ascii_digit(), "");
                 let (_, parts) = kinds.entry(kind).or_insert((warning, BTreeMap::new()));
                 parts.entry(part).or_default().push(name.clone());
@@ -306,7 +308,7 @@ fn of_cells(survey: &Survey) -> Vec<String> {
         [cell] => format!("{part} ({cell})"),
         _ => format!("{part} ({} cells)", cells.len()),
     };
-    let mut by_cells: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let mut by_cells: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (example, parts) in kinds.into_values() {
         let cells = parts.into_iter().map(whose).collect::<Vec<_>>().join(", ");
         by_cells.entry(cells).or_default().push(example);

@@ -1,10 +1,9 @@
 //! Describes the disk without brokers: what it is, how fast it writes, and whether it slowed down.
 
-
 use super::{counted, system};
-use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::analysis::statistics::median::median;
 use crate::kafka::types::DurabilityMode;
+use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::studies::shared::disk_probes::Device;
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::plan::REPLICAS;
@@ -26,10 +25,14 @@ pub(crate) fn heading(survey: &Survey) -> String {
         );
     }
     let facts = environment(survey);
-    let model = facts.device.model.known().or(facts.device.driver.known()).unwrap_or("unknown model");
+    let model =
+        facts.device.model.known().or(facts.device.driver.known()).unwrap_or("unknown model");
     let device =
         facts.device.name.known().map(|name| format!("{name} ({model}), ")).unwrap_or_default();
-    let size = facts.filesystem.total_bytes.copied()
+    let size = facts
+        .filesystem
+        .total_bytes
+        .copied()
         .map(|bytes| format!("{} GB ", number(bytes as f64 / 1e9)));
     let hosts = if survey.is_on_hosts() { facts.hosts.get() } else { None };
     format!(

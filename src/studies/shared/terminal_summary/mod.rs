@@ -19,9 +19,9 @@ use super::disks;
 use super::questions::{cautions, drive, durability, isr, labelled_runs};
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table};
-use crate::runtime::measure::environment::OtherWork;
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::stalls;
+use crate::runtime::measure::environment::OtherWork;
 
 const WIDTH: usize = 80;
 pub(crate) const DETAILS_WIDTH: usize = 100;

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::model::{Cluster, DriveState, Load, Piece, SPREAD, UNLIMITED, World};
 use super::observers::Trace;
 use crate::analysis::results::measured::{self, Measured};
-use crate::analysis::results::method::{STANDING_TOPIC, UNBROKEN_RUN};
+use crate::analysis::results::method::Procedure;
 use crate::analysis::results::schema::{self, RunResult, Status};
 use crate::analysis::results::{described, folder};
 use crate::config::cells::Cell;
@@ -285,7 +285,11 @@ impl Session {
             let mut cell = measured::cell(&workload, &planned, &[], None);
             cell.status = Status::Complete;
             cell.status_reason = None;
-            cell.set_method(if method.cutoff.is_some() { UNBROKEN_RUN } else { STANDING_TOPIC });
+            cell.set_procedure(if method.cutoff.is_some() {
+                Procedure::UnbrokenRun
+            } else {
+                Procedure::StandingTopic
+            });
             (planned, Vec::new(), cell)
         });
         let machine = machine.clone();

@@ -3,8 +3,8 @@
 use super::Case;
 use super::examples::case;
 use super::model::World;
-use crate::runtime::measure::environment::OtherWork;
 use crate::harness::machine::other_work::ADVICE;
+use crate::runtime::measure::environment::OtherWork;
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::need::Outcome::{Fails, Holds, Inconclusive};
 use crate::studies::shared::system::System::Ackmark;

@@ -113,7 +113,7 @@ fn rows_name_their_load_if_it_varies_and_an_overloaded_cell_says_so() {
         name(cell, ["fsync", "fsync 2000/s"][index]);
         let overloaded =
             "overloaded, less was achieved than offered: latencies grow with the run's length";
-        cell.warnings.extend((index == 1).then(|| overloaded.to_owned()));
+        cell.warnings.extend((index == 1).then(|| overloaded.to_owned().into()));
     }));
     for words in [
         "(ack) for records of 1KiB: ",

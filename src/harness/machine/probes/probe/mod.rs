@@ -20,8 +20,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::runtime::measure::environment::OtherWork;
 use crate::kafka::types::{DurabilityMode, Preparation};
+use crate::runtime::measure::environment::OtherWork;
 
 use self::length::Length;
 use super::fio::{self, FioError};

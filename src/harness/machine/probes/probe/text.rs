@@ -3,10 +3,10 @@
 
 use super::cell::size;
 use super::{Probe, ProbeCell, headline};
-use crate::runtime::measure::environment::DiskIdentity;
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::harness::machine::text::shown;
 use crate::harness::machine::{DeviceFacts, Environment};
+use crate::runtime::measure::environment::DiskIdentity;
 
 /// Renders the results. `other_work` has the warnings of other work on the disk, which come first.
 pub(super) fn render(probe: &Probe, appends: &[ProbeCell], other_work: Vec<String>) -> String {

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sensors;
-use crate::runtime::measure::environment::{DataDirectory, DiskIdentity};
 use crate::harness::machine::filesystem::device_number;
 use crate::harness::machine::probes::pattern::{Pattern, PatternFile};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
@@ -17,6 +16,7 @@ use crate::harness::machine::{
     DeviceFacts, FilesystemFacts, Samples, system_calls, text, try_flushes,
 };
 use crate::kafka::types::{DurabilityMode, Preparation};
+use crate::runtime::measure::environment::{DataDirectory, DiskIdentity};
 
 /// The time after which the timing of one write size ends, unless `PROBE_WRITES` writes were done
 /// earlier. At least three writes are always timed.
@@ -92,7 +92,7 @@ impl Directory {
             copies_on_write: filesystem.copies_on_write(),
             doubt: if flushes { try_flushes(folder) } else { None },
             facts: facts.into(),
-..Directory::locate(folder)
+            ..Directory::locate(folder)
         }
     }
 

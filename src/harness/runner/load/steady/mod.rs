@@ -12,7 +12,7 @@ mod tests;
 use std::time::Duration;
 
 use self::rounds::Totals;
-use crate::analysis::results::steady::{SteadyRound, SteadyState, SteadyWindow};
+use crate::analysis::results::steady::{BurstReason, SteadyRound, SteadyState, SteadyWindow};
 use crate::config::cells::Cell;
 use crate::config::units::show_duration;
 use crate::config::workload::{Load, Workload};
@@ -84,13 +84,14 @@ impl<'a> Judge<'a> {
     }
 
     /// Returns the reason why this cell is exempt from the steady-state test, if it is.
-    fn exemption(&self) -> Option<String> {
+    fn exemption(&self) -> Option<BurstReason> {
         let round = self.workload.load.steady_round;
         if !self.workload.faults.is_empty() || self.cell.group.is_some() {
-            return Some("not judged with faults or a group".to_owned());
+            return Some(BurstReason::Other("not judged with faults or a group".to_owned()));
         }
-        (self.window < ROUNDS * round)
-            .then(|| format!("shorter than {ROUNDS} rounds of {}", show_duration(round)))
+        (self.window < ROUNDS * round).then(|| {
+            BurstReason::ShorterThan(format!("{ROUNDS} rounds of {}", show_duration(round)))
+        })
     }
 
     /// Processes a progress update of the load. If the measured period (the window) turns out not
@@ -128,7 +129,7 @@ impl<'a> Judge<'a> {
         }
         self.discarded = (self.discarded.0 + records, self.discarded.1 + age);
         self.move_to(self.warmup + self.window);
-        Some(reasons.join("; "))
+        Some(BurstReason::join(&reasons))
     }
 
     /// Returns the names of the thresholds, such as the first segment roll, that the load has
@@ -177,10 +178,11 @@ impl<'a> Judge<'a> {
 
     /// Returns the reasons why the measured period is not in a steady state, or an empty list if it
     /// is. `devices` are the device counters at the start of that period.
-    fn reasons(&self, records_per_s: f64, devices: &[Written]) -> Vec<String> {
+    fn reasons(&self, records_per_s: f64, devices: &[Written]) -> Vec<BurstReason> {
         if self.rounds.len() < ROUNDS as usize {
             return vec![
-                self.exemption().unwrap_or_else(|| "its rounds are incomplete".to_owned()),
+                self.exemption()
+                    .unwrap_or_else(|| BurstReason::Other("its rounds are incomplete".to_owned())),
             ];
         }
         let tracks_latency = self.cell.pacing.arrival().is_some() && self.cell.acks != Acks::None;
@@ -208,7 +210,7 @@ impl<'a> Judge<'a> {
                 .to_owned(),
             );
         }
-        reasons
+        reasons.into_iter().map(BurstReason::Other).collect()
     }
 
     /// Returns whether the repeat was in a steady state, and why not. `before` and `after` are the
@@ -223,13 +225,16 @@ impl<'a> Judge<'a> {
         let mut reasons = self.reasons(rate, &before);
         let (acknowledged, committed) = (&outcome.acknowledged_latency, &outcome.committed_latency);
         if !self.rounds.is_empty() && self.cell.acks == Acks::Leader {
-            reasons.extend(follower_lag(&acknowledged.response, &committed.response, self.window));
+            reasons.extend(
+                follower_lag(&acknowledged.response, &committed.response, self.window)
+                    .map(BurstReason::Other),
+            );
         }
         // A repeat that left records unsent is not steady, even with stable latency. A backlog that
         // has grown for hours changes little within one measured period, so its latency can look
         // stable.
         if reasons.is_empty() && outcome.counts.records_unsent > 0 {
-            reasons.push("the rate was not sustained".to_owned());
+            reasons.push(BurstReason::Other("the rate was not sustained".to_owned()));
         }
         let crossed = self.crossed(self.warmup + outcome.wall.min(self.window), rate, &after);
         let window = SteadyWindow {

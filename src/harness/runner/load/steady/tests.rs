@@ -41,7 +41,8 @@ fn run(load: &str, disk: impl Fn(u64, u64) -> (u64, u64)) -> (u64, u64, Vec<Stri
         }
     }
     let rate = latency.count() / judge.window.as_secs();
-    (judge.warmup.as_secs(), rate / 1_000, judge.reasons(rate as f64, &[before]))
+    let reasons = judge.reasons(rate as f64, &[before]);
+    (judge.warmup.as_secs(), rate / 1_000, reasons.into_iter().map(String::from).collect())
 }
 
 #[test]

@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use serde::de::DeserializeOwned;
 
-use crate::runtime::measure::environment::{DiskIdentity, OtherWork, RecordedEnvironment};
 use crate::analysis::results::observed::evidence::PlacementEvidence;
 use crate::config::workload::Workload;
 use crate::harness::deployment::child::ChildError;
@@ -29,6 +28,7 @@ use crate::harness::runner::load::Run;
 use crate::harness::runner::plan::duration::ExpectedDuration;
 use crate::harness::runner::plan::subject::RunFolder;
 use crate::harness::runner::run::RunError;
+use crate::runtime::measure::environment::{DiskIdentity, OtherWork, RecordedEnvironment};
 use crate::runtime::measure::storage_facts;
 use crate::runtime::measure::warning::{Severity, Warning};
 
@@ -367,7 +367,8 @@ mod tests {
             volume.probe.facts = serde_json::json!({
                 "write_through_devices": [name],
                 "filesystem": {"mount_options": "rw,sync"},
-            }).into();
+            })
+            .into();
         }
         let warnings = Devices { hosts: vec![host], ..Devices::default() }.directory_warnings();
         let [of_devices, of_mounts] = &warnings[..] else { panic!("{warnings:?}") };

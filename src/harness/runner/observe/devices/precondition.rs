@@ -5,7 +5,6 @@ use std::io;
 use std::thread;
 use std::time::Duration;
 
-
 use super::Host;
 use crate::config::workload::{Pacing, Workload};
 use crate::harness::deployment::embedded::ClusterError;
@@ -38,9 +37,9 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
                 100.0 * fill
             ));
             let recorded = &mut volume.probe.facts.preconditioning;
-recorded.ballast_bytes = plan.ballast_bytes.into();
-recorded.written_bytes = plan.written_bytes.into();
-recorded.fill = fill.into();
+            recorded.ballast_bytes = plan.ballast_bytes.into();
+            recorded.written_bytes = plan.written_bytes.into();
+            recorded.fill = fill.into();
             plans.push((index, volume.folder, plan, what));
         }
     }

@@ -335,7 +335,10 @@ const OTHER_WORK: Limit = Limit {
     #[cfg(test)]
     example: || {
         full(|seen| {
-            let work = crate::runtime::measure::environment::OtherWork { read_bytes_per_s: 60e6, ..Default::default() };
+            let work = crate::runtime::measure::environment::OtherWork {
+                read_bytes_per_s: 60e6,
+                ..Default::default()
+            };
             seen.other_work = Some(work);
         })
     },
