@@ -10,8 +10,8 @@ use super::exit::{Exit, Failure};
 
 /// Compress stored results in place for version control: result.json becomes result.json.gz
 ///
-/// Every command reads both forms. The .hgrm files of a result are removed, and `ackmark report
-/// --hgrm DIR` recreates them.
+/// Every command reads both forms. Any .hgrm files in a result's folder are removed, and `ackmark
+/// report --hgrm DIR` recreates them.
 #[derive(Debug, Args)]
 pub struct PackArguments {
     /// Result folders (results/NAME/TIME) or result.json files

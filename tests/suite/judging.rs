@@ -404,9 +404,11 @@ fn ci_replication_is_judged_against_each_release_at_that_release_s_rate() {
         let output = ackmark(&[arguments, &["--json", "--allow=debug-build"]].concat());
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
     };
-    let new = run("ci-replication", "new");
+    let (new, exported) = (run("ci-replication", "new"), files.path("hgrm"));
+    status(&["report", "--hgrm", &exported, &new], 0);
     for (index, cell) in ["acks=1 page-cache", "acks=1 page-cache 2000/s"].iter().enumerate() {
-        let text = fs::read_to_string(format!("{new}/cell-{index:03}-acknowledged.hgrm")).unwrap();
+        let text =
+            fs::read_to_string(format!("{exported}/cell-{index:03}-acknowledged.hgrm")).unwrap();
         assert!(text.starts_with(&format!("# {cell} acknowledged")), "{text}");
     }
     for (release, cell) in

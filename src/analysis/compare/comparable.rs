@@ -215,8 +215,9 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
     });
     entries
         .filter(|(table, key, _)| *table != "load" || !IGNORED_LOAD_KEYS.contains(key))
-        // A `cluster` or `load` key that is also in the workload's `matrix` is a deprecated copy.
-        // It is skipped, because the matrix values are compared when the cells are matched.
+        // A `cluster` or `load` key that is also in the workload's `matrix` is a copy that earlier
+        // releases wrote. It is skipped, because the matrix values are compared when the cells are
+        // matched.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .filter(|(_, key, _)| result.series_setting(key) != Some(&Value::Null))
         .map(|(table, key, value)| {

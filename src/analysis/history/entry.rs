@@ -267,6 +267,23 @@ mod tests {
     }
 
     #[test]
+    fn the_copies_of_shards_and_connections_in_earlier_results_change_no_series() {
+        let text = "name = 'n'\n[cluster]\nshards = 2\n[matrix]\nconnections = [1, 4]\n";
+        let workload = crate::config::workload::Workload::from_text("n".as_ref(), text).unwrap();
+        let mut new = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        new.workload = crate::analysis::results::described::workload(&workload);
+        let mut earlier = new.clone();
+        assert_eq!(earlier.workload.cluster.insert("shards".to_owned(), 2.into()), None);
+        assert_eq!(earlier.workload.load.insert("connections".to_owned(), Value::Null), None);
+
+        let line = |result| {
+            serde_json::json!(crate::analysis::history::run::Run::new(result, "").unwrap())
+        };
+        assert_eq!(line(&earlier), line(&new));
+        assert_eq!(comparable::obstacles(&earlier, &new), comparable::obstacles(&new, &new));
+    }
+
+    #[test]
     fn larger_logs_that_a_survey_chose_continue_the_series_as_a_change_of_method() {
         let mut earlier = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
         earlier.cells.iter_mut().for_each(|cell| cell.set_procedure(Procedure::UnbrokenRun));

@@ -25,6 +25,11 @@ static DEFAULTS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
             settings.insert(format!("{table}.{key}"), comparable::shown(value));
         }
     }
+    // Earlier releases stored these two keys of the matrix in other tables.
+    for (table, key) in [("cluster", "shards"), ("load", "connections")] {
+        let default = workload.matrix.get(key).map(|values| comparable::shown(&values[0]));
+        settings.extend(default.map(|value| (format!("{table}.{key}"), value)));
+    }
     publishable(settings)
 });
 

@@ -16,7 +16,7 @@ use crate::config::workload::{
     Workload,
 };
 
-use super::{migration, schema};
+use super::schema;
 use crate::config::keys;
 use crate::kafka::types::{Engine, SystemKind};
 
@@ -45,7 +45,6 @@ pub fn workload(workload: &Workload) -> schema::Workload {
         group_event: events.iter().map(|one| object(group_event(one))).collect(),
     };
     add_presets(workload, &mut described);
-    migration::add_deprecated_fields(&mut described);
     described
 }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::schema::{RunResult, SCHEMA_VERSION, Workload};
+use super::schema::{RunResult, SCHEMA_VERSION};
 
 /// The warning for cells whose samples are batches.
 pub const BY_BATCH: &str = "counted by batch, as in version 1 of the schema: records that a stall delayed count as the \
@@ -38,18 +38,6 @@ pub(super) fn complete_factors(result: &mut RunResult) {
     for factors in result.cells.iter_mut().map(|cell| &mut cell.factors) {
         factors.shards = factors.shards.or(shards);
         factors.connections = factors.connections.or(connections);
-    }
-}
-
-/// Copies `matrix.shards` and `matrix.connections` to their deprecated places, `cluster.shards` and
-/// `load.connections`. The copy is null if the matrix has several values.
-pub(super) fn add_deprecated_fields(workload: &mut Workload) {
-    for (table, key) in [(&mut workload.cluster, "shards"), (&mut workload.load, "connections")] {
-        let value = match workload.matrix.get(key).and_then(Value::as_array).map(Vec::as_slice) {
-            Some([only]) => only.clone(),
-            _ => Value::Null,
-        };
-        table.insert(key.to_owned(), value);
     }
 }
 
@@ -98,14 +86,5 @@ mod tests {
             assert!(!bring_up_to_date(&mut result));
             assert_eq!(result["schema_version"], version);
         }
-    }
-
-    #[test]
-    fn deprecated_fields_repeat_the_matrix_where_it_has_one_value() {
-        let text = "name = \"n\"\n[cluster]\nshards = 2\n[matrix]\nconnections = [1, 4]\n";
-        let workload = crate::config::workload::Workload::from_text("n".as_ref(), text).unwrap();
-        let described = crate::analysis::results::described::workload(&workload);
-        assert_eq!(described.cluster["shards"], 2);
-        assert_eq!(described.load["connections"], Value::Null);
     }
 }

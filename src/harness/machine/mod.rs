@@ -163,9 +163,6 @@ impl Environment {
                 "offset_align_bytes": direct.offset_align,
                 "memory_align_bytes": direct.memory_align,
                 "block_bytes": direct.block_bytes,
-                // The deprecated key `verified` says whether the kernel reports the `O_DIRECT`
-                // alignment.
-                "verified": self.filesystem.direct_offset_align_bytes.is_some(),
             }),
             Err(unavailable) => {
                 json!({ "available": false, "reason": unavailable.reason.to_string() })

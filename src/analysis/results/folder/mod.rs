@@ -13,7 +13,7 @@ use crate::config::{files, log_dirs};
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
 use super::schema::{Cell, Latency, RunResult, SCHEMA_VERSION};
-use super::{migration, packed, percentiles};
+use super::{migration, packed};
 
 /// The name of the file that holds a whole result. A packed folder has it compressed; see
 /// [`packed`].
@@ -230,10 +230,7 @@ fn fill(folder: &Path, result: &RunResult) -> Result<(), WriteError> {
     let file = folder.join(RESULT_FILE);
     let json = serde_json::to_vec_pretty(result)
         .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
-    write_synced(&file, &json)?;
-    // The `.hgrm` files are not synced, because `ackmark report --hgrm` can derive them again from
-    // the result.
-    percentiles::write(folder, result).map(drop)
+    write_synced(&file, &json)
 }
 
 /// Creates `file`, which must not exist, writes `bytes` to it and syncs it.
