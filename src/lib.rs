@@ -45,35 +45,87 @@
 //! ```
 //!
 //! The modules behind the `ackmark` command (storage, engines, brokers, load generator, simulator)
-//! are public but hidden here. `ARCHITECTURE.md` describes them.
+//! are private. `ARCHITECTURE.md` describes them.
 
 mod analysis;
 mod api;
-#[cfg_attr(doc, doc(hidden))]
+#[doc(hidden)]
 pub mod cli;
 mod cluster;
-pub mod config;
+mod config;
 mod harness;
 mod kafka;
 mod load;
 mod runtime;
 mod studies;
 
-#[doc(inline)]
 pub use self::analysis::results::schema::RunResult;
 pub use self::api::{
-    Error, ErrorKind, Runner, SurveyResult, compare_results, load_result, load_workload,
+    Error, ErrorKind, Runner, SurveyResult, Workload, compare_results, load_result, load_workload,
     save_result,
 };
-#[doc(inline)]
-pub use self::config::workload::Workload;
 
-#[doc(inline)]
-pub use self::{
-    analysis::{compare, report, results},
-    cluster::storage,
-    kafka::{protocol, types},
-};
+/// The outcome of [`compare_results`].
+pub mod compare {
+    pub use crate::analysis::compare::report::{CellReport, Report, Side};
+    pub use crate::analysis::compare::row::Row;
+
+    /// The differences that can make two results incomparable.
+    pub mod comparable {
+        pub use crate::analysis::compare::comparable::{Kind, Obstacle};
+    }
+
+    /// Formats a comparison as `ackmark compare` does.
+    pub mod text {
+        pub use crate::analysis::compare::text::report;
+    }
+
+    /// Whether a metric got better or worse.
+    pub mod verdict {
+        pub use crate::analysis::compare::verdict::Verdict;
+    }
+}
+
+/// Kafka's replication rules, as state machines that do no I/O and read no clock.
+pub mod protocol {
+    /// One replica of a partition. `docs/examples/step_partition.rs` shows how to step it.
+    pub mod partition {
+        pub use crate::kafka::protocol::partition::{
+            Fetch, Fetcher, Input, LogState, Output, Partition, PartitionMetadata, Peer, RequestId,
+            Settings,
+        };
+    }
+}
+
+/// Formats a result as `ackmark report` does.
+pub mod report {
+    /// The HTML report.
+    pub mod html {
+        pub use crate::analysis::report::html::render;
+    }
+
+    /// The terminal report.
+    pub mod terminal {
+        pub use crate::analysis::report::terminal::render;
+    }
+}
+
+/// The parts of a [`RunResult`].
+pub mod results {}
+
+/// Reads the record batches of a partition's directory, without a broker.
+pub mod storage {
+    pub use crate::cluster::storage::{StorageError, StoredBatch, StoredBatches};
+    pub use crate::kafka::record::BatchHeader;
+}
+
+/// Offsets, epochs, ids and the settings of the replication rules.
+pub mod types {
+    pub use crate::kafka::types::{
+        Acks, BrokerEpoch, BrokerId, FetchPipeline, HwmGate, IsrExpand, IsrWait, LeaderEpoch,
+        MonotonicTime, Offset, PartitionEpoch, ProduceUnderMinIsr, ServeFollowers,
+    };
+}
 
 /// The modules behind the `ackmark` command, for this project's tests, benchmarks and fuzz targets.
 /// Anything here may change in any release.

@@ -1,7 +1,7 @@
 //! The `ackmark` executable, which records the commit that it was built from and runs the command
 //! line.
 
-use ackmark::types::commit::Head;
+use ackmark::cli::Head;
 
 /// Replaces the system allocator with mimalloc, because the load generator allocates several times
 /// per request.

@@ -9,31 +9,11 @@ use crate::analysis::compare::method;
 use crate::analysis::compare::report::{self, Options, Report};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{folder, time};
-use crate::config::workload::Workload;
-use crate::config::workload::input::Input;
-use crate::config::workload::overrides::Override;
 
 /// The default of `ackmark compare --same-within`: a relative change of up to 3 % counts as no
 /// change. `SEED` is the default of its `--seed`.
 const SAME_WITHIN: f64 = 0.03;
 const SEED: u64 = 1;
-
-/// Loads a workload file or a shipped workload such as `"default"`, then applies `overrides` in
-/// order. Each is a `KEY=VALUE` as for `--set`, such as `"rate=1k/s,5k/s"`.
-///
-/// [`Workload::from_text`] parses a workload from a string.
-///
-/// # Errors
-/// If the workload cannot be read, or a key or value is not allowed.
-pub fn load_workload(name: impl AsRef<Path>, overrides: &[&str]) -> Result<Workload, Error> {
-    let parse = |text: &&str| {
-        text.parse::<Override>()
-            .map_err(|why| Error::new(ErrorKind::Workload, format!("override {text:?}: {why}")))
-    };
-    let overrides = overrides.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
-    let read = Input::open(name.as_ref()).and_then(|input| input.read(&overrides));
-    read.map(|(workload, _)| workload).map_err(Error::wrap(ErrorKind::Workload))
-}
 
 /// Loads a result of this or an earlier release from its folder or its `result.json`.
 ///

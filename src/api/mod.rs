@@ -6,8 +6,10 @@ mod error;
 mod files;
 mod runner;
 mod survey;
+mod workload;
 
 pub use error::{Error, ErrorKind};
-pub use files::{compare_results, load_result, load_workload, save_result};
+pub use files::{compare_results, load_result, save_result};
 pub use runner::Runner;
 pub use survey::SurveyResult;
+pub use workload::{Workload, load_workload};

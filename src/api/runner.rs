@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::{Error, ErrorKind};
+use super::{Error, ErrorKind, Workload};
 use crate::analysis::results::schema::{RunResult, Warning};
-use crate::config::workload::Workload;
+use crate::config::workload;
 use crate::harness::deployment::kafka::Jars;
 use crate::harness::runner::progress::Progress;
 use crate::harness::runner::run::{self, Settings};
@@ -85,7 +85,7 @@ impl Runner {
     /// first cluster failed.
     pub fn run(&self, workload: &Workload) -> Result<RunResult, Error> {
         let origin = self.origin()?;
-        let mut workload = workload.clone();
+        let mut workload = workload.0.clone();
         workload.cluster.more_data_dirs = self.data_dirs[1..].to_vec();
         let subject = Subject::Embedded(LaunchOptions {
             data_dir: self.data_dirs[0].clone(),
@@ -130,7 +130,7 @@ impl Runner {
         }
     }
 
-    fn jars(&self, workload: &Workload) -> Result<Option<Jars>, Error> {
+    fn jars(&self, workload: &workload::Workload) -> Result<Option<Jars>, Error> {
         if !workload.matrix.systems.contains(&SystemKind::Kafka) {
             return Ok(None);
         }

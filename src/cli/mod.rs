@@ -67,6 +67,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use self::exit::Failure;
 use crate::config::files::expand_home;
+pub use crate::kafka::types::commit::Head;
 use crate::kafka::types::commit::version;
 
 /// Measure the latency that Kafka's replication rules add to an acknowledged write: with the page
