@@ -56,9 +56,9 @@ pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
         let longest = show_duration(settings.latency_duration_max());
         super::say(&format!("measuring appends and overwrites, for at most {longest}"));
     }
-    let report =
-        probe::report(&directory, settings, &super::say).map_err(|error| Failure::usage(&error))?;
-    let text = if arguments.json { format!("{:#}\n", report.to_json()) } else { report.to_text() };
+    let probe =
+        probe::probe(&directory, settings, &super::say).map_err(|error| Failure::usage(&error))?;
+    let text = if arguments.json { format!("{:#}\n", probe.to_json()) } else { probe.to_text() };
     super::print(&text)?;
     Ok(Exit::Done)
 }

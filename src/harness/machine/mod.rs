@@ -53,7 +53,6 @@ pub use flushes::{SyncPath, try_flushes};
 pub use kernel::KernelFacts;
 pub use limits::LimitFacts;
 pub use oom::OomKills;
-pub use probe::{Probe, ProbeError, probe};
 pub use probes::{fio, floor, flushes, probe, samples, scratch};
 pub use process::{ProcessUse, cpu_time};
 pub use samplers::{contamination, oom, process};

@@ -78,21 +78,13 @@ pub(crate) struct Settings {
     pub(crate) row_duration: Option<Duration>,
 }
 
-/// The results of `ackmark probe`: a [`Probe`], which holds the latencies of overwrites, together
-/// with the latencies of appends.
-#[derive(Debug)]
-pub(crate) struct Report {
-    probe: Probe,
-    /// The latencies of appends in each syncing mode, ordered by write size and mode.
-    appends: Vec<ProbeCell>,
-    other_work: Vec<OtherWork>,
-}
-
 /// The results of probing a directory.
 #[derive(Debug)]
 pub struct Probe {
     /// The host, file system and device that were probed.
     pub environment: Environment,
+    /// The latencies of appends in each syncing mode, ordered by write size and mode.
+    pub appends: Vec<ProbeCell>,
     /// The latencies of back-to-back overwrites, ordered by write size and mode.
     pub cells: Vec<ProbeCell>,
     /// The latencies of writes at a fixed, low rate, for each mode at the smallest write size.
@@ -107,6 +99,8 @@ pub struct Probe {
     pub device_counters: Option<DeviceCounters>,
     /// Interference on the host during the measurement.
     pub contamination: Contamination,
+    /// The other work that was found on the disk before the first write.
+    other_work: Vec<OtherWork>,
 }
 
 /// A directory could not be probed.
@@ -134,30 +128,13 @@ pub enum ProbeError {
     },
 }
 
-/// Probes `directory` with overwrites, and compares with fio if `with_fio` is set.
-pub fn probe(directory: &Path, with_fio: bool) -> Result<Probe, ProbeError> {
-    let settings = Settings { with_fio, ..Settings::default() };
-    Ok(measure(directory, settings, None)?.probe)
-}
-
 /// Probes `directory` with appends and overwrites. Any warning of other work on its disk is passed
 /// to `say` before the first write.
-pub(crate) fn report(
+pub(crate) fn probe(
     directory: &Path,
     settings: Settings,
     say: &dyn Fn(&str),
-) -> Result<Report, ProbeError> {
-    measure(directory, settings, Some(say))
-}
-
-/// Runs the probe. Without `say`, it measures only what a [`Probe`] can hold, which leaves out the
-/// appends and the other work.
-fn measure(
-    directory: &Path,
-    settings: Settings,
-    say: Option<&dyn Fn(&str)>,
-) -> Result<Report, ProbeError> {
-    let with_appends = say.is_some();
+) -> Result<Probe, ProbeError> {
     let Settings { with_fio, row_duration, .. } = settings;
     let fio_version = match with_fio {
         true => Some(fio::version().ok_or(FioError::NotInstalled)?),
@@ -166,12 +143,9 @@ fn measure(
     require_free_space(directory, SPACE_BYTES)?;
     let scratch = Scratch::create(directory)?;
     let environment = Environment::capture(directory);
-    let mut other_work = Vec::new();
-    if let Some(say) = say {
-        let planned = settings.latency_duration_max();
-        other_work = other_work::find(&[directory], planned, &AtomicBool::new(false));
-        other_work.iter().for_each(|work| say(&work.announcement()));
-    }
+    let planned = settings.latency_duration_max();
+    let other_work = other_work::find(&[directory], planned, &AtomicBool::new(false));
+    other_work.iter().for_each(|work| say(&work.announcement()));
     let (host, device) = (HostSample::sample(), DeviceCounters::sample(directory));
     let sync_path = environment.sync_path();
     let site = Site { directory, path: scratch.path().join("file"), with_fio, sync_path };
@@ -184,7 +158,7 @@ fn measure(
     // Measure the appends first, so that the result on the output's first line comes from a disk
     // that no other measurement has loaded yet.
     let mut appends = Vec::new();
-    for (mode, write_bytes) in rows.clone().filter(|(mode, _)| with_appends && mode.is_synced()) {
+    for (mode, write_bytes) in rows.clone().filter(|(mode, _)| mode.is_synced()) {
         let length = if appends.is_empty() { Length::of_headline } else { Length::of_row };
         let pattern = site.append_pattern(mode, write_bytes);
         appends.push(cell::measure(&site, &pattern, length(row_duration))?);
@@ -202,8 +176,9 @@ fn measure(
     let bandwidth = bandwidth::measure(&site, environment.direct_io.is_ok())?;
 
     let sent = DeviceCounters::sample(directory).zip(device).map(|(now, then)| now.since(&then));
-    let probe = Probe {
+    Ok(Probe {
         environment,
+        appends,
         cells,
         paced,
         bandwidth,
@@ -211,8 +186,8 @@ fn measure(
         fio_version,
         device_counters: sent,
         contamination: HostSample::sample().since(&host),
-    };
-    Ok(Report { probe, appends, other_work })
+        other_work,
+    })
 }
 
 impl Settings {
@@ -230,30 +205,6 @@ impl Settings {
     }
 }
 
-impl Report {
-    /// Returns the JSON object of the [`Probe`], with the additional keys `appends` and
-    /// `other_work`.
-    pub(crate) fn to_json(&self) -> Value {
-        let mut json = self.probe.to_json();
-        json["appends"] = self.appends.iter().map(ProbeCell::to_json).collect();
-        json["other_work"] = json!(self.other_work);
-        if let Some(warnings) = json["warnings"].as_array_mut() {
-            let typed = |message: String| json!({ "code": "other_work", "message": message });
-            warnings.extend(self.other_work_warnings().map(typed));
-        }
-        json
-    }
-
-    /// Returns all findings as text, ending with a newline.
-    pub(crate) fn to_text(&self) -> String {
-        text::render(&self.probe, &self.appends, self.other_work_warnings().collect())
-    }
-
-    fn other_work_warnings(&self) -> impl Iterator<Item = String> {
-        self.other_work.iter().map(|work| work.warning(Severity::Distortion).text)
-    }
-}
-
 impl Probe {
     /// Returns all results as one JSON object.
     pub fn to_json(&self) -> Value {
@@ -265,10 +216,13 @@ impl Probe {
         let warnings = warnings
             .iter()
             .map(|warning| json!({ "code": warning.code(), "message": warning.to_string() }));
+        let other_work = self
+            .other_work_warnings()
+            .map(|message| json!({ "code": "other_work", "message": message }));
         json!({
             "schema": "ackmark-probe-1",
             "environment": self.environment.to_json(),
-            "warnings": warnings.collect::<Vec<_>>(),
+            "warnings": warnings.chain(other_work).collect::<Vec<_>>(),
             "tight": self.cells.iter().map(ProbeCell::to_json).collect::<Vec<_>>(),
             "paced": self.paced.iter().map(PacedCell::to_json).collect::<Vec<_>>(),
             "bandwidth": self.bandwidth.to_json(),
@@ -278,12 +232,18 @@ impl Probe {
                 self.device_counters.as_ref().map(DeviceCounters::to_json),
             ),
             "contamination": self.contamination.to_json(),
+            "appends": self.appends.iter().map(ProbeCell::to_json).collect::<Vec<_>>(),
+            "other_work": self.other_work,
         })
     }
 
     /// Returns all results as text, ending with a newline.
     pub fn to_text(&self) -> String {
-        text::render(self, &[], Vec::new())
+        text::render(self)
+    }
+
+    fn other_work_warnings(&self) -> impl Iterator<Item = String> {
+        self.other_work.iter().map(|work| work.warning(Severity::Distortion).text)
     }
 }
 

@@ -3,7 +3,7 @@ use super::*;
 #[test]
 fn memory_is_probed_without_the_direct_modes_and_left_clean() {
     let directory = tempfile::tempdir_in("/dev/shm").unwrap();
-    let probe = probe(directory.path(), false).unwrap();
+    let probe = probe(directory.path(), Settings::default(), &|_| {}).unwrap();
 
     let modes = |bytes| {
         let cells = probe.cells.iter().filter(move |cell| cell.write_bytes == bytes);
@@ -31,7 +31,7 @@ fn memory_is_probed_without_the_direct_modes_and_left_clean() {
 
 #[test]
 fn a_directory_that_is_not_there_is_named() {
-    let error = probe(Path::new("/nonexistent/data"), false).unwrap_err();
+    let error = probe(Path::new("/nonexistent/data"), Settings::default(), &|_| {}).unwrap_err();
     assert!(error.to_string().starts_with("/nonexistent/data: "), "{error}");
 }
 
@@ -39,10 +39,10 @@ fn a_directory_that_is_not_there_is_named() {
 fn a_chosen_size_is_appended_and_overwritten_and_the_answer_comes_first() {
     let directory = tempfile::tempdir_in("/dev/shm").unwrap();
     let settings = Settings { write_bytes: Some(100_000), ..Settings::default() };
-    let report = report(directory.path(), settings, &|_| {}).unwrap();
+    let probe = probe(directory.path(), settings, &|_| {}).unwrap();
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 
-    let json = report.to_json();
+    let json = probe.to_json();
     for (key, modes) in [("appends", &["fsync"][..]), ("tight", &["page-cache", "fsync"])] {
         let rows = json[key].as_array().unwrap();
         let measured: Vec<&str> =
@@ -53,7 +53,7 @@ fn a_chosen_size_is_appended_and_overwritten_and_the_answer_comes_first() {
         assert!(rows.iter().all(|row| row["write_bytes"] == 100_000), "{json}");
         assert!(rows.iter().all(|row| row["total"]["p99_ns"].is_u64()), "{json}");
     }
-    let text = report.to_text();
+    let text = probe.to_text();
     assert!(text.starts_with("An append of 100000 B with fdatasync takes "), "{text}");
     assert_eq!(text.matches("fsync is NOT SHOWN").count(), 1, "{text}");
     assert!(!text.contains("a p99 needs"), "{text}");

@@ -8,8 +8,8 @@ use crate::harness::machine::text::shown;
 use crate::harness::machine::{DeviceFacts, Environment};
 use crate::runtime::measure::environment::DiskIdentity;
 
-/// Renders the results. `other_work` has the warnings of other work on the disk, which come first.
-pub(super) fn render(probe: &Probe, appends: &[ProbeCell], other_work: Vec<String>) -> String {
+/// Renders the results. The warnings of other work on the disk come before the others.
+pub(super) fn render(probe: &Probe) -> String {
     let tight = |pattern: &str, cells: &[ProbeCell]| {
         let mut table = Table::new(&["mode"])
             .numbers(&["length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"])
@@ -25,11 +25,11 @@ pub(super) fn render(probe: &Probe, appends: &[ProbeCell], other_work: Vec<Strin
     let mut rates =
         Table::new(&["path"]).numbers(&["rate"]).titled("Sequential 1 MiB writes (MiB/s)");
     probe.bandwidth.rows().into_iter().for_each(|row| rates.push(row));
-    let missing_p99 = headline::missing_p99(appends.iter().chain(&probe.cells));
+    let missing_p99 = headline::missing_p99(probe.appends.iter().chain(&probe.cells));
     let blocks = [
-        headline::of(appends, &probe.cells),
-        Block::Warnings([other_work, warnings(probe, appends)].concat()),
-        tight("Appends to a new, preallocated file", appends),
+        headline::of(&probe.appends, &probe.cells),
+        Block::Warnings(probe.other_work_warnings().chain(warnings(probe)).collect()),
+        tight("Appends to a new, preallocated file", &probe.appends),
         tight("Overwrites of a zero-filled file", &probe.cells),
         Block::note(missing_p99.unwrap_or_default()),
         paced.into(),
@@ -156,9 +156,9 @@ fn uring(environment: &Environment) -> String {
 
 /// Returns the warnings that qualify the latencies: the doubts about each mode's durability,
 /// followed by the host's warnings.
-fn warnings(probe: &Probe, appends: &[ProbeCell]) -> Vec<String> {
+fn warnings(probe: &Probe) -> Vec<String> {
     let doubts = super::MODES.into_iter().filter_map(|mode| {
-        let cells = appends.iter().chain(&probe.cells).filter(|cell| cell.mode == mode);
+        let cells = probe.appends.iter().chain(&probe.cells).filter(|cell| cell.mode == mode);
         let doubt = cells.filter_map(|cell| cell.power_loss_doubt.as_ref()).next()?;
         Some(format!("{mode} is NOT SHOWN to survive power loss: {doubt}"))
     });
