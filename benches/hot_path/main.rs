@@ -15,7 +15,9 @@ use ackmark::internals::measure::clock;
 use ackmark::internals::protocol::partition::high_watermark::{FollowerEnd, Question, decide};
 use ackmark::internals::record::{self, BatchBuilder};
 use ackmark::internals::storage::{PartitionLog, Preparer, Read, StorageError, default_route};
-use ackmark::internals::types::{BrokerId, DurabilityMode, HwmGate, LeaderEpoch, Offset, TopicId};
+use ackmark::internals::types::{
+    BrokerId, DurabilityMode, HwmGate, LeaderEpoch, Offset, Preparation, TopicId,
+};
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 
@@ -157,7 +159,9 @@ fn open(folder: &Path, io: &mut PageCache) -> Result<PartitionLog, StorageError>
         memory_bytes: 4 << 20,
         message_bytes_max: 1 << 20,
     };
-    let (log, _) = PartitionLog::open(folder, TopicId([1; 16]), &config, &Preparer::start()?, io)?;
+    let (topic, preparer) = (TopicId([1; 16]), Preparer::start()?);
+    let (log, _) =
+        PartitionLog::open(folder, topic, &config, Preparation::Fallocate, &preparer, io)?;
     Ok(log)
 }
 

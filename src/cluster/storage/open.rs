@@ -46,7 +46,7 @@ pub(super) struct LogOptions<'a> {
 
 impl PartitionLog {
     /// Opens a standalone log, which belongs to no shard, in `directory`, and returns it with a
-    /// report of its recovery.
+    /// report of its recovery. Its segments are prepared as `preparation` says.
     ///
     /// A missing directory is created, possibly only with the first record: see
     /// [`PartitionLog::has_files`]. The call blocks while it scans a log that was not closed
@@ -59,18 +59,6 @@ impl PartitionLog {
     /// [`StorageError::Config`], [`StorageError::DirectUnavailable`], [`StorageError::TopicId`],
     /// [`StorageError::Checkpoint`] or [`StorageError::Io`].
     pub fn open(
-        directory: &Path,
-        topic_id: TopicId,
-        config: &LogConfig,
-        preparer: &Preparer,
-        io: &mut dyn Io,
-    ) -> Result<(PartitionLog, Recovery), StorageError> {
-        let preparation = config.durability.preparation().into();
-        PartitionLog::open_prepared(directory, topic_id, config, preparation, preparer, io)
-    }
-
-    /// Opens a log like [`PartitionLog::open`], but prepares its segments as `preparation` says.
-    pub(crate) fn open_prepared(
         directory: &Path,
         topic_id: TopicId,
         config: &LogConfig,

@@ -326,20 +326,19 @@ fn in_folder(
     }
     progress.note("measuring the floor again");
     Run::new(settings, deployment, stop, progress, measurements).settle();
-    let floors =
-        match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
-            Ok(after) => before.merged(after),
-            Err(FloorError::Stopped) => before,
-            // Keep the measured cells, even though the lower bounds on latency (floors) could not
-            // be measured again after them.
-            Err(error) => {
-                let reason = with_sources(&error);
-                measurements.warnings.push(Warning::background(format!(
-                    "the floor was measured only before the cells: {reason}"
-                )));
-                before
-            }
-        };
+    let floors = match RunFloors::measure(workload, &measurements.repeats, folder.path(), stop) {
+        Ok(after) => before.merged(after),
+        Err(FloorError::Stopped) => before,
+        // Keep the measured cells, even though the lower bounds on latency (floors) could not
+        // be measured again after them.
+        Err(error) => {
+            let reason = with_sources(&error);
+            measurements.warnings.push(Warning::background(format!(
+                "the floor was measured only before the cells: {reason}"
+            )));
+            before
+        }
+    };
     Ok((environment, floors))
 }
 
@@ -352,7 +351,7 @@ fn floors_before(
     progress: &Progress,
 ) -> Result<RunFloors, FloorError> {
     progress.note("measuring the floor of this machine: disk and network latency without a broker");
-    match RunFloors::measure(workload, folder, stop) {
+    match RunFloors::measure(workload, &[], folder, stop) {
         Err(_) if stop.load(Ordering::Relaxed) => Ok(RunFloors::default()),
         measured => measured,
     }

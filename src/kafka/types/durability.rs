@@ -42,16 +42,6 @@ pub enum DurabilityMode {
     DirectDsync,
 }
 
-/// How file space is made ready before the first append reaches it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum FilePreparation {
-    /// fallocate(2) with the size kept: the file grows by its appends.
-    Reserved,
-    /// The file is filled with zeros and synced beforehand, so that the sync of an append has no
-    /// file metadata to write.
-    ZeroFilled,
-}
-
 /// How a write is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Sync {
@@ -122,18 +112,6 @@ impl DurabilityMode {
             self,
             DurabilityMode::Fsync | DurabilityMode::DirectFsync | DurabilityMode::DirectDsync
         )
-    }
-
-    /// Returns how `PartitionLog::open` and `Floors::measure` prepare their files: zero-filled
-    /// wherever a sync or O_DIRECT would otherwise pay for extent metadata (spec/io.md finding 2).
-    /// Brokers follow their key `segment_preparation` instead.
-    pub fn preparation(self) -> FilePreparation {
-        match self {
-            DurabilityMode::PageCache | DurabilityMode::PageCacheFlush(_) => {
-                FilePreparation::Reserved
-            }
-            _ => FilePreparation::ZeroFilled,
-        }
     }
 }
 

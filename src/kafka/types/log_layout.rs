@@ -1,6 +1,6 @@
 //! How a shard (a broker's event-loop thread) lays out the logs of its partitions on disk.
 
-use super::{DurabilityMode, FilePreparation};
+use super::DurabilityMode;
 
 /// Where an append is made durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -66,15 +66,6 @@ impl Preparation {
             DurabilityMode::Direct => Preparation::Recycle,
             _ if mode.is_synced() => Preparation::Fallocate,
             _ => Preparation::Growing,
-        }
-    }
-}
-
-impl From<FilePreparation> for Preparation {
-    fn from(preparation: FilePreparation) -> Preparation {
-        match preparation {
-            FilePreparation::Reserved => Preparation::Fallocate,
-            FilePreparation::ZeroFilled => Preparation::ZeroFill,
         }
     }
 }

@@ -29,7 +29,7 @@ mod time;
 mod traffic;
 
 pub use bucket_url::{BucketUrl, StorePlace};
-pub use durability::{CommitRoute, DurabilityMode, FilePreparation, Flush, Idle, Sync};
+pub use durability::{CommitRoute, DurabilityMode, Flush, Idle, Sync};
 pub use engine::Engine;
 pub use error_code::ErrorCode;
 pub(crate) use format::{Format, UnsupportedVersion};

@@ -12,8 +12,8 @@ use tempfile::TempDir;
 use crate::config::node::LogConfig;
 use crate::kafka::record::{self, BatchBuilder};
 use crate::kafka::types::{
-    CommitRoute, DurabilityMode, Flush, KnownProducer, LeaderEpoch, Offset, ProducerEpoch,
-    ProducerId, TopicId,
+    CommitRoute, DurabilityMode, Flush, KnownProducer, LeaderEpoch, Offset, Preparation,
+    ProducerEpoch, ProducerId, TopicId,
 };
 use crate::runtime::engine::{Io, OperationId};
 
@@ -101,9 +101,15 @@ impl Bench {
         std::fs::remove_dir(directory.path()).expect("an empty directory");
         let mut disk = Disk::default();
         let preparer = Preparer::start().expect("a thread");
-        let (log, recovery) =
-            PartitionLog::open(directory.path(), TOPIC, &config, &preparer, &mut disk)
-                .expect("a new log");
+        let (log, recovery) = PartitionLog::open(
+            directory.path(),
+            TOPIC,
+            &config,
+            preparation(config.durability),
+            &preparer,
+            &mut disk,
+        )
+        .expect("a new log");
         assert_eq!(recovery.log_end_offset, Offset::ZERO);
         Some(Bench {
             directory,
@@ -198,6 +204,7 @@ impl Bench {
             self.directory.path(),
             TOPIC,
             &config,
+            preparation(config.durability),
             &self.preparer,
             &mut self.disk,
         )?;
@@ -293,4 +300,13 @@ impl Bench {
 /// and syncs finish within the call that starts them.
 pub(super) fn inline(durability: DurabilityMode) -> LogConfig {
     LogConfig { commit_route: CommitRoute::Inline, ..config(durability) }
+}
+
+/// Returns how the tests' logs prepare their segments: filled with zeros, unless the log is only
+/// written to the page cache.
+pub(super) fn preparation(mode: DurabilityMode) -> Preparation {
+    match mode {
+        DurabilityMode::PageCache | DurabilityMode::PageCacheFlush(_) => Preparation::Fallocate,
+        _ => Preparation::ZeroFill,
+    }
 }

@@ -270,8 +270,14 @@ fn direct_modes_refuse_memory_file_systems() {
     let preparer = Preparer::start().expect("a thread");
     for mode in [DurabilityMode::Direct, DurabilityMode::DirectFsync, DurabilityMode::DirectDsync] {
         let mut disk = Disk::default();
-        let opened =
-            PartitionLog::open(directory.path(), TOPIC, &config(mode), &preparer, &mut disk);
+        let opened = PartitionLog::open(
+            directory.path(),
+            TOPIC,
+            &config(mode),
+            super::bench::preparation(mode),
+            &preparer,
+            &mut disk,
+        );
         let error = opened.map(|_| ()).expect_err("no device");
         assert!(matches!(error, StorageError::DirectUnavailable { .. }), "{error}");
     }

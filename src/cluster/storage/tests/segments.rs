@@ -299,6 +299,7 @@ fn a_log_that_waits_for_its_disk_holds_no_other_from_being_closed() {
         directory.path(),
         TOPIC,
         &stuck.config,
+        super::bench::preparation(stuck.config.durability),
         &stuck.preparer,
         &mut stuck.disk,
     );

@@ -227,14 +227,8 @@ impl Writer {
     fn open(&mut self, io: &mut dyn Io) -> Result<(), WriterError> {
         let topic = TopicId([1; 16]);
         let preparation = Preparation::default_for(self.config.durability);
-        let (log, _) = PartitionLog::open_prepared(
-            &self.folder,
-            topic,
-            &self.config,
-            preparation,
-            &self.preparer,
-            io,
-        )?;
+        let (log, _) =
+            PartitionLog::open(&self.folder, topic, &self.config, preparation, &self.preparer, io)?;
         self.log = Some(log);
         self.start_pass(io);
         Ok(())

@@ -136,24 +136,13 @@ pub enum FloorError {
 
 impl Floors {
     /// Measures the round trips, the page-cache write, the timer's delay, and the durable write of
-    /// each of `modes`.
+    /// each of `modes`, on files that are prepared as `preparation` returns for each mode.
     ///
     /// The files are in a folder inside `directory`, which is removed afterwards. This takes about
     /// four part durations, plus two for each mode that waits for the device, and ends early if
     /// `stop` is set. Direct modes must have been checked with
     /// [`crate::harness::machine::direct_io()`].
     pub fn measure(
-        directory: &Path,
-        settings: FloorSettings,
-        modes: &[DurabilityMode],
-        stop: &AtomicBool,
-    ) -> Result<Floors, FloorError> {
-        Floors::measure_prepared(directory, settings, modes, |mode| mode.preparation().into(), stop)
-    }
-
-    /// Measures like [`Floors::measure`], on files that are preallocated as `preparation` returns
-    /// for each mode.
-    pub(crate) fn measure_prepared(
         directory: &Path,
         settings: FloorSettings,
         modes: &[DurabilityMode],

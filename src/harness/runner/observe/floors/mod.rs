@@ -114,19 +114,6 @@ impl Batching {
 }
 
 impl RunFloors {
-    /// Measures the round trips and writes from which the floors of the cells of `workload` are
-    /// computed, in `directory`, until `stop` is set.
-    ///
-    /// # Errors
-    /// [`FloorError`]
-    pub fn measure(
-        workload: &Workload,
-        directory: &Path,
-        stop: &AtomicBool,
-    ) -> Result<RunFloors, FloorError> {
-        RunFloors::measure_observed(workload, &[], directory, stop)
-    }
-
     /// Estimates how long [`RunFloors::measure`] takes.
     pub(crate) fn expected_duration(workload: &Workload) -> Duration {
         let mut parts: Vec<(Files, FloorSettings, Option<DurabilityMode>)> = Vec::new();
@@ -145,9 +132,13 @@ impl RunFloors {
         parts.iter().map(|(_, settings, mode)| settings.part_duration * count(*mode)).sum()
     }
 
-    /// Measures like [`RunFloors::measure`], but with the batch sizes that were observed in each
-    /// cell's `repeats`.
-    pub(crate) fn measure_observed(
+    /// Measures the round trips and writes from which the floors of the cells of `workload` are
+    /// computed, in `directory`, until `stop` is set. The batch sizes are those that were observed
+    /// in each cell's `repeats`, if it has any.
+    ///
+    /// # Errors
+    /// [`FloorError`]
+    pub fn measure(
         workload: &Workload,
         repeats: &[Vec<Measured>],
         directory: &Path,
@@ -172,10 +163,7 @@ impl RunFloors {
             let journals = workload.cluster.journal_directory.as_deref();
             let directory = journals.filter(|_| files == Files::Journal).unwrap_or(directory);
             let preparation = |mode| files.preparation(mode);
-            by_pace.push((
-                files,
-                Floors::measure_prepared(directory, pace, &modes, preparation, stop)?,
-            ));
+            by_pace.push((files, Floors::measure(directory, pace, &modes, preparation, stop)?));
         }
         let object = |settings| {
             let scratch = Scratch::create(directory)?;
