@@ -66,7 +66,7 @@ pub fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
         }
         thread::sleep(POLL_INTERVAL);
     }
-    let complaints = cluster.stop();
+    let complaints: Vec<String> = cluster.stop().iter().map(ToString::to_string).collect();
     if complaints.is_empty() {
         Ok(Exit::Done)
     } else {

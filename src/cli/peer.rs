@@ -55,7 +55,7 @@ pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
         thread::sleep(POLL_INTERVAL);
         outcome = cluster.check_running();
     }
-    let complaints = cluster.stop();
+    let complaints: Vec<String> = cluster.stop().iter().map(ToString::to_string).collect();
     outcome.map_err(|error| Failure::failed(&error))?;
     if complaints.is_empty() {
         return Ok(Exit::Done);

@@ -39,5 +39,6 @@ fn a_cluster_that_rests_takes_no_time_and_goes_on_with_the_same_processes() {
     assert_eq!(pids(&cluster), before);
     assert!(!before.iter().any(is_stopped));
     assert!(rest.take().expect("nothing to wake").is_none());
-    assert_eq!(cluster.stop(), Vec::<String>::new());
+    let errors = cluster.stop();
+    assert!(errors.is_empty(), "{errors:?}");
 }

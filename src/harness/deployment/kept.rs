@@ -241,8 +241,8 @@ impl LocalCluster {
         ended
     }
 
-    /// Stops all nodes, brokers first. Returns a warning for each unclean exit.
-    pub fn stop(self) -> Vec<String> {
+    /// Stops all nodes, brokers first. Returns an error for each unclean exit.
+    pub fn stop(self) -> Vec<ChildError> {
         let (brokers, controllers): (Vec<Node>, Vec<Node>) =
             self.nodes.into_iter().partition(|node| node.role == "broker");
         let mut complaints = stop_all(brokers.into_iter().map(|node| node.child));

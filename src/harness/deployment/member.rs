@@ -229,7 +229,7 @@ impl Member {
         let State::Stopping(child) = std::mem::replace(&mut self.state, State::Down) else {
             return None;
         };
-        child.stopped(deadline)
+        child.stopped(deadline).map(|error| error.to_string())
     }
 
     /// Takes the node's process, if any, and resumes it if it was paused.

@@ -97,8 +97,8 @@ impl System {
         self.seen_mut().map_or(Ok(()), Cluster::check_running)
     }
 
-    /// Stops the nodes that this process started. Returns a warning for each unclean exit.
-    pub fn stop(self) -> Vec<String> {
+    /// Stops the nodes that this process started. Returns an error for each unclean exit.
+    pub fn stop(self) -> Vec<ChildError> {
         match self {
             System::Embedded(cluster) => cluster.stop(),
             System::External(_) => Vec::new(),

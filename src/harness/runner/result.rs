@@ -11,7 +11,7 @@ use crate::analysis::results::sweeps::{Saturation, mode, sweeps};
 use crate::analysis::results::{described, outages, schema, stalls, time};
 use crate::config::cells::Cell;
 use crate::config::workload::{Fault, Pacing, Workload};
-use crate::harness::deployment::child::ChildError;
+use crate::harness::deployment::child::{ChildError, Ending};
 use crate::harness::machine::Environment;
 use crate::harness::machine::cpu::topology::Topology;
 use crate::kafka::types::BrokerId;
@@ -106,7 +106,7 @@ impl Measurements {
     /// Records `error` if it is the first unexpected exit of a node. A lost ssh connection does not
     /// count, since it only loses a repeat.
     pub(crate) fn note_death(&mut self, error: &ChildError) {
-        if matches!(error, ChildError::Ended { .. }) && !error.is_connection_lost() {
+        if error.ending().is_some_and(|ending| ending != Ending::ConnectionLost) {
             self.death.get_or_insert_with(|| error.to_string());
         }
     }

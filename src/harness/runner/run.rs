@@ -13,6 +13,7 @@ use crate::analysis::results::method::Procedure;
 use crate::analysis::results::schema;
 use crate::config::cells::Block;
 use crate::config::workload::Workload;
+use crate::harness::deployment::child::Ending;
 use crate::harness::deployment::embedded::ClusterError;
 use crate::harness::deployment::external::External;
 use crate::harness::deployment::hosts::{HostError, Hosts};
@@ -106,7 +107,7 @@ pub enum RunError {
 impl RunError {
     /// Whether a node exited only because the ssh connection to its host was lost.
     pub(crate) fn is_connection_lost(&self) -> bool {
-        matches!(self, RunError::Cluster(ClusterError::Child(error)) if error.is_connection_lost())
+        matches!(self, RunError::Cluster(ClusterError::Child(error)) if error.ending() == Some(Ending::ConnectionLost))
     }
 }
 
@@ -369,7 +370,10 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
             // Before the first measurement, an error fails the whole run, unless it is a lost ssh
             // connection or the run was stopped (whose signal may also have killed the nodes).
             // Otherwise the error fails only this block.
-            if run.measurements.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
+            if run.measurements.is_empty()
+                && !run.is_stopped()
+                && !error.ending() == Some(Ending::ConnectionLost)
+            {
                 return Err(error);
             }
             let reason = with_sources(&error);
@@ -381,7 +385,7 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
                     run.measurements.failures[cell.index] = Some(reason.clone());
                 }
             }
-            lost = lost.or(error.is_connection_lost().then_some(error));
+            lost = lost.or(error.ending() == Some(Ending::ConnectionLost).then_some(error));
         }
     }
     lost.filter(|_| run.measurements.is_empty()).map_or(Ok(()), Err)

@@ -6,31 +6,62 @@ use std::process::ExitStatus;
 use super::{ChildError, keep};
 use crate::harness::machine::OomKills;
 
-const LOST: &str = "lost the connection to its host";
-const ENDED_BY: &str = "was ended by";
 /// The exit status with which ssh reports an error of its own, as opposed to the remote command's.
 const SSH_FAILED: i32 = 255;
+/// The exit status with which a remote node's supervisor reports that SIGKILL ended the node.
+const KEPT_NODE_KILLED: i32 = 128 + libc::SIGKILL;
 
-impl ChildError {
-    /// Whether a remote node ended only because its ssh connection did.
-    pub(crate) fn is_connection_lost(&self) -> bool {
-        matches!(self, ChildError::Ended { how, .. } if how.starts_with(LOST))
+/// Why a child's process ended, as far as the harness acts on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A remote node ended only because its ssh connection did.
+    ConnectionLost,
+    /// Another process or the kernel sent SIGKILL.
+    KilledFromOutside,
+    /// The process exited, crashed, or was killed by the harness.
+    Other,
+}
+
+impl Ending {
+    /// Classifies the exit of a local process that the harness did not kill.
+    pub(super) fn of_local(status: ExitStatus) -> Ending {
+        match status.signal() {
+            Some(libc::SIGKILL) => Ending::KilledFromOutside,
+            _ => Ending::Other,
+        }
     }
 
-    /// Whether `complaint`, a warning about a node's exit, says that another process or the kernel
-    /// killed the node.
-    pub(crate) fn tells_of_kill(complaint: &str) -> bool {
-        complaint.contains(&format!("{ENDED_BY} SIGKILL")) && !complaint.contains(LOST)
+    /// Classifies the exit of a remote node's `ssh` process, whose standard error ended with
+    /// `said`. The remote supervisor turns its node's death by a signal into an exit status, so a
+    /// signal in `status` hit ssh itself.
+    pub(super) fn of_remote(status: ExitStatus, said: &str) -> Ending {
+        match status.code() {
+            None | Some(SSH_FAILED) => Ending::ConnectionLost,
+            _ if said.ends_with(keep::LOST) => Ending::ConnectionLost,
+            Some(KEPT_NODE_KILLED) => Ending::KilledFromOutside,
+            Some(_) => Ending::Other,
+        }
     }
 }
 
-/// Explains the exit of a node on `host`, given `how`, the explanation for its `ssh` process. The
-/// remote supervisor turns its node's death by a signal into an exit status, so a signal in
-/// `status` hit ssh itself.
-pub(super) fn explain_remote(host: &str, status: ExitStatus, how: &str, said: &str) -> String {
-    match status.code().is_none_or(|code| code == SSH_FAILED) || said.ends_with(keep::LOST) {
-        true => format!("{LOST} {host} and was stopped; check the network and sshd (ssh {how})"),
-        false => format!("on {host} {how}"),
+impl ChildError {
+    /// Returns why the child ended, if this error reports its exit.
+    pub(crate) fn ending(&self) -> Option<Ending> {
+        match self {
+            ChildError::Ended { ending, .. } => Some(*ending),
+            _ => None,
+        }
+    }
+}
+
+/// Explains the exit of a node on `host`, given `how`, the explanation for its `ssh` process.
+pub(super) fn explain_remote(host: &str, ending: Ending, how: &str) -> String {
+    match ending {
+        Ending::ConnectionLost => format!(
+            "lost the connection to its host {host} and was stopped; check the network and sshd \
+             (ssh {how})"
+        ),
+        Ending::KilledFromOutside | Ending::Other => format!("on {host} {how}"),
     }
 }
 
@@ -64,7 +95,7 @@ pub(super) fn explain(
         }
         _ => "the signal came from another process",
     };
-    format!("{ENDED_BY} {name}: {why}")
+    format!("was ended by {name}: {why}")
 }
 
 fn killed_from_outside(before: OomKills, after: OomKills) -> &'static str {

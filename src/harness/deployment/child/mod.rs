@@ -27,6 +27,7 @@ use self::keep::Line;
 use self::stdout::Stdout;
 use self::words::StderrTail;
 
+pub use self::end::Ending;
 pub use self::ports::free_addresses;
 pub(crate) use self::ports::{release_port, reserve_addresses};
 
@@ -85,11 +86,19 @@ pub enum ChildError {
         #[source]
         source: io::Error,
     },
+    /// The child ignored the request to stop.
+    #[error("{name} did not stop in time and was killed")]
+    NotStopped {
+        /// The node's name.
+        name: String,
+    },
     /// The child exited unexpectedly.
     #[error("{name} {how}{said}")]
     Ended {
         /// The node's name.
         name: String,
+        /// Why the process ended.
+        ending: Ending,
         /// How the process exited, such as `ended with exit status: 3`.
         how: String,
         /// The last lines of the node's standard error, prefixed with a colon. Empty if there were
@@ -312,19 +321,19 @@ impl Child {
         }
     }
 
-    /// Waits for a stopping child, and kills it at `deadline`. Returns a warning unless it exited
+    /// Waits for a stopping child, and kills it at `deadline`. Returns an error unless it exited
     /// cleanly.
-    pub fn stopped(mut self, deadline: Instant) -> Option<String> {
+    pub fn stopped(mut self, deadline: Instant) -> Option<ChildError> {
         loop {
             match self.process.try_wait() {
                 Ok(Some(status)) if status.code() == Some(self.launch.stopped_status) => {
                     return None;
                 }
-                Ok(Some(status)) => return Some(self.ended(status).to_string()),
+                Ok(Some(status)) => return Some(self.ended(status)),
                 Ok(None) if Instant::now() < deadline => thread::sleep(POLL),
                 Ok(None) | Err(_) => {
                     self.kill();
-                    return Some(format!("{} did not stop in time and was killed", self.name()));
+                    return Some(ChildError::NotStopped { name: self.launch.name.clone() });
                 }
             }
         }
@@ -351,11 +360,15 @@ impl Child {
         let name = self.launch.name.clone();
         let how = end::explain(status, self.was_killed, self.oom_kills, OomKills::counted());
         let said = self.words.at_the_end();
-        let how = match banner::destination(&self.launch.arguments) {
-            Some(host) if !self.was_killed => end::explain_remote(&host, status, &how, &said),
-            _ => how,
+        let (ending, how) = match banner::destination(&self.launch.arguments) {
+            _ if self.was_killed => (Ending::Other, how),
+            Some(host) => {
+                let ending = Ending::of_remote(status, &said);
+                (ending, end::explain_remote(&host, ending, &how))
+            }
+            None => (Ending::of_local(status), how),
         };
-        ChildError::Ended { name, how, said }
+        ChildError::Ended { name, ending, how, said }
     }
 
     fn said(&self) -> String {
@@ -369,8 +382,8 @@ impl Drop for Child {
     }
 }
 
-/// Asks all children to stop, then waits for each. Returns a warning for each unclean exit.
-pub fn stop_all(children: impl IntoIterator<Item = Child>) -> Vec<String> {
+/// Asks all children to stop, then waits for each. Returns an error for each unclean exit.
+pub fn stop_all(children: impl IntoIterator<Item = Child>) -> Vec<ChildError> {
     let mut children: Vec<Child> = children.into_iter().collect();
     let deadline = Instant::now() + STOP_TIMEOUT;
     children.iter_mut().for_each(Child::ask_to_stop);

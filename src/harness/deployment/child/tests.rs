@@ -31,7 +31,7 @@ fn a_child_announces_itself_and_stops_when_asked() {
     assert_eq!(child.listening(TIMEOUT).expect("an address").port(), 9);
     child.check_running().expect("it waits to be stopped");
     child.ask_to_stop();
-    assert_eq!(child.stopped(Instant::now() + TIMEOUT), None);
+    assert!(child.stopped(Instant::now() + TIMEOUT).is_none());
 }
 
 #[test]
@@ -43,19 +43,29 @@ fn a_child_that_ends_is_reported_with_its_own_words() {
 }
 
 #[test]
+fn a_kill_from_outside_is_told_from_a_local_node_s_own_end() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    for (text, ending) in [("kill -9 $$", Ending::KilledFromOutside), ("exit 137", Ending::Other)] {
+        let error = script(folder.path(), text).listening(TIMEOUT).expect_err("it ended");
+        assert_eq!(error.ending(), Some(ending), "{error}");
+    }
+}
+
+#[test]
 fn a_lost_connection_is_told_from_a_remote_node_s_own_end() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    for (text, is_lost) in [
-        ("exit 255", true),
-        ("kill -9 $$", true),
-        ("echo 'broker-1: the connection is lost' >&2; exit 1", true),
-        ("exit 137", false),
+    for (text, ending) in [
+        ("exit 255", Ending::ConnectionLost),
+        ("kill -9 $$", Ending::ConnectionLost),
+        ("echo 'broker-1: the connection is lost' >&2; exit 1", Ending::ConnectionLost),
+        ("exit 137", Ending::KilledFromOutside),
+        ("exit 3", Ending::Other),
     ] {
         let arguments = vec!["node-2".into(), banner::marked("keep").into()];
         let launch = Launch { arguments, ..launch(folder.path(), text) };
         let mut child = Child::start(launch).expect("a shell starts");
         let error = child.listening(TIMEOUT).expect_err("it ended");
-        assert_eq!(error.is_connection_lost(), is_lost, "{error}");
+        assert_eq!(error.ending(), Some(ending), "{error}");
         assert!(error.to_string().contains(" node-2 "), "{error}");
     }
 }
@@ -108,7 +118,7 @@ fn a_child_that_ignores_the_signal_is_killed() {
     child.listening(TIMEOUT).expect("an address");
     child.ask_to_stop();
     let complaint = child.stopped(Instant::now()).expect("it had to be killed");
-    assert_eq!(complaint, "broker-1 did not stop in time and was killed");
+    assert_eq!(complaint.to_string(), "broker-1 did not stop in time and was killed");
 }
 
 #[test]

@@ -430,8 +430,8 @@ impl Cluster {
         }
     }
 
-    /// Stops all nodes, brokers first. Returns a warning for each unclean exit.
-    pub fn stop(self) -> Vec<String> {
+    /// Stops all nodes, brokers first. Returns an error for each unclean exit.
+    pub fn stop(self) -> Vec<ChildError> {
         let mut complaints = stop_all(self.brokers.into_iter().filter_map(Member::into_child));
         complaints.extend(stop_all(self.controllers.into_iter().filter_map(Member::into_child)));
         complaints

@@ -10,7 +10,7 @@ use crate::analysis::results::clocks::Link;
 use crate::config::cells::Block;
 use crate::config::workload::{Fault, GroupExperiment, Preset};
 use crate::harness::deployment::System;
-use crate::harness::deployment::child::ChildError;
+use crate::harness::deployment::child::Ending;
 use crate::harness::deployment::embedded::{Cluster, Plan};
 use crate::harness::deployment::hosts::{Hosts, prefix};
 use crate::harness::deployment::layout::mirrored;
@@ -198,12 +198,14 @@ impl<'a> Run<'a> {
         {
             cluster.kill_brokers();
         }
-        let mut complaints = running.system.stop();
+        let unclean_exits = running.system.stop();
+        let mut complaints: Vec<String> = unclean_exits.iter().map(ToString::to_string).collect();
         // A node may also be killed from outside while it stops. Ignore that in a workload with
         // faults, which may have killed it on purpose.
         if self.settings.workload.faults.is_empty() && self.measurements.death.is_none() {
-            self.measurements.death =
-                complaints.iter().find(|complaint| ChildError::tells_of_kill(complaint)).cloned();
+            let killed =
+                unclean_exits.iter().find(|exit| exit.ending() == Some(Ending::KilledFromOutside));
+            self.measurements.death = killed.map(ToString::to_string);
         }
         if let Some(hosts) = &running.hosts {
             complaints.extend(
