@@ -5,8 +5,8 @@ use std::process::{Command, Stdio};
 use std::{env, thread};
 
 use crate::analysis::compare::comparable::Kind;
+use crate::analysis::history::entry::Entry;
 use crate::analysis::history::matching;
-use crate::analysis::history::run::Run;
 use crate::runtime::measure::threads;
 
 /// The commit that is recorded if nothing names one.
@@ -66,8 +66,8 @@ impl Commit {
 
 /// Returns the latest commit in the series of `run` that descends from the run's own. Returns `None`
 /// if there is none or if git cannot tell, as in a shallow clone.
-pub(super) fn descendant(history: &[Run], run: &Run, allow: &[Kind]) -> Option<String> {
-    let own = revision(&run.entry.commit)?;
+pub(super) fn descendant(history: &[Entry], run: &Entry, allow: &[Kind]) -> Option<String> {
+    let own = revision(&run.commit)?;
     let (names, revisions): (Vec<&str>, Vec<String>) =
         matching::preceding_commits(history, run, allow)
             .into_iter()

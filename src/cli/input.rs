@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::analysis::compare::comparable::Kind;
-use crate::analysis::history::run::Run;
+use crate::analysis::history::entry::Entry;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
@@ -123,7 +123,7 @@ impl Input {
     }
 
     /// Builds the history entry of the input, which was measured at `commit`.
-    pub(super) fn run(&self, commit: &str, allow: &[Kind]) -> Result<Run, Failure> {
+    pub(super) fn run(&self, commit: &str, allow: &[Kind]) -> Result<Entry, Failure> {
         let mut runs = Vec::new();
         for (path, result) in &self.results {
             let (path, build) = (path.display(), &result.tool.build);
@@ -133,10 +133,10 @@ impl Input {
                      a release build, or pass --allow debug-build"
                 )));
             }
-            let run = Run::new(result, commit);
+            let run = Entry::new(result, commit);
             runs.push(run.map_err(|error| Failure::invalid(format!("{path}: {error}")))?);
         }
-        let run = if self.is_survey { Run::joined(self.history, runs) } else { runs.pop() };
+        let run = if self.is_survey { Entry::joined(self.history, runs) } else { runs.pop() };
         let mut run = run.expect("an input has a result");
         if !self.has_cells() {
             run.remove_cells();

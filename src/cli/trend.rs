@@ -70,13 +70,13 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     let added = add_results(arguments)?;
     let workload = workload(arguments, added.last().map(|entry| entry.workload.clone()))?;
     let path = file::path(&arguments.history, &workload);
-    let (runs, complaints) = file::load_runs(&path).map_err(|error| Failure::usage(&error))?;
+    let file::History { entries, complaints } =
+        file::load(&path).map_err(|error| Failure::usage(&error))?;
     complaints.iter().for_each(|complaint| super::say(&format!("ackmark: {complaint}")));
-    if runs.is_empty() {
+    if entries.is_empty() {
         let message = format!("{}: has no runs; name a result to add one", path.display());
         return Err(Failure { exit: Exit::Usage, message });
     }
-    let entries: Vec<_> = runs.iter().map(|run| run.entry.clone()).collect();
     // Export the run that this command added. It need not be the history's newest, since a job that
     // began later may have been recorded first.
     let own = entries.iter().rposition(|entry| added.iter().any(|new| new.run_id == entry.run_id));
@@ -89,19 +89,15 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     // series for each digest of settings.
     let Common { same_within, allow, json, .. } = &arguments.common;
     let analysed = |replaced_settings: bool| {
-        trend::joined(
-            &runs,
-            *same_within,
-            Joining { replaced_settings, ..Joining::allowing(allow) },
-        )
+        trend::of(&entries, *same_within, Joining { replaced_settings, ..Joining::allowing(allow) })
     };
     let trends = LazyCell::new(|| analysed(true));
     if let Some(target) = &arguments.html {
-        write(target, &page::render_trends(&workload, &trends))?;
+        write(target, &page::render(&workload, &trends))?;
     }
     match json {
         true => compare::print_json(&analysed(false))?,
-        false => super::print(&text::render_trends(&workload, &trends))?,
+        false => super::print(&text::render(&workload, &trends))?,
     }
     Ok(Exit::Done)
 }
@@ -116,8 +112,8 @@ fn add_results(arguments: &TrendArguments) -> Result<Vec<Entry>, Failure> {
     let mut histories = BTreeMap::new();
     for path in &arguments.results {
         let mut run = Input::load(path)?.run(&commit.name, allow)?;
-        added.push(run.entry.clone());
-        let history = match histories.entry(run.entry.workload.clone()) {
+        added.push(run.clone());
+        let history = match histories.entry(run.workload.clone()) {
             btree_map::Entry::Occupied(opened) => opened.into_mut(),
             btree_map::Entry::Vacant(place) => {
                 let history = HistoryFile::open(folder, place.key());

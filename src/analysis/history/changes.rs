@@ -65,15 +65,9 @@ pub(crate) struct Analysis {
 /// Returns the steps in `values`, in order, leaving out those smaller than the fraction
 /// `same_within`.
 ///
-/// A series of fewer than [`RUNS_MIN`] values has no steps. The search is deterministic and ignores
-/// the seed.
-pub fn find(values: &[f64], same_within: f64, _seed: u64) -> Vec<Change> {
-    analyse(values, same_within).steps.into_iter().map(|(change, _)| change).collect()
-}
-
-/// Finds the same steps as [`find`], and also the uncertainty of each step's position and the
-/// drifts.
-pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
+/// The result also has the uncertainty of each step's position, and the drifts. A series of fewer
+/// than [`RUNS_MIN`] values has neither steps nor drifts.
+pub(crate) fn find(values: &[f64], same_within: f64) -> Analysis {
     if values.len() < RUNS_MIN {
         return Analysis::default();
     }

@@ -1,6 +1,8 @@
 //! Builds a run's history entry: the value of each metric of each cell, with a confidence interval
 //! from the repeats.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -9,14 +11,17 @@ use crate::analysis::compare::blocks::{
 };
 use crate::analysis::compare::comparable;
 use crate::analysis::compare::marks::Method;
-use crate::analysis::compare::{method, outages};
+use crate::analysis::compare::{method, outages, steal, upgrade};
 use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, RunResult, Samples, Status};
+use crate::analysis::results::sent_load::SentLoad;
 use crate::analysis::statistics::bootstrap;
 use crate::runtime::measure::environment::{Cluster, RecordedEnvironment};
 use crate::runtime::measure::histogram::supported_percentiles;
+use crate::runtime::measure::machine::Facts;
 
 use super::machines::digest;
+use super::settings;
 
 /// The format version of each line. Readers skip other versions with a warning.
 pub const HISTORY_VERSION: u32 = 1;
@@ -24,8 +29,8 @@ pub const HISTORY_VERSION: u32 = 1;
 /// The bootstrap seed, fixed so that a result always gives the same line.
 const SEED: u64 = 1;
 
-/// The summary of one run that a history stores.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The summary of one run, which is one line of a history file.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Entry {
     /// The format version of the line, which is [`HISTORY_VERSION`].
     pub history_version: u32,
@@ -48,6 +53,43 @@ pub struct Entry {
     pub workload: String,
     /// The cells that ran to their end.
     pub cells: Vec<EntryCell>,
+    /// The facts by which the machine is recognised after a reboot. Lines of earlier releases lack
+    /// this field, or some of those that follow.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) machine_facts: Facts,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) cluster: Option<Cluster>,
+    /// The smallest number of repeats among the cells that have a confidence interval.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) repeats: Option<usize>,
+    /// The settings from which the cells' digests were computed. They are used to explain a
+    /// mismatch, and to match runs across an upgrade.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) workload_settings: BTreeMap<String, String>,
+    /// Tells an upgrade of ackmark from a change by the user; see [`settings::build_digest`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) build_digest: Option<String>,
+    /// The CPU steal in percent during each of the entry's cells, in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) steal_percents: Vec<Option<f64>>,
+    /// The load generator's threads, linger and partitions in each of the entry's cells
+    /// (combinations of settings), in their order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) sent_loads: Vec<SentLoad>,
+    /// The settings that an earlier release may have derived differently; see
+    /// [`upgrade::reread_settings`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) reread_settings: Option<Vec<String>>,
+    /// The names of the cells whose values were measured only once, each with the names of the
+    /// values that the regression gate judges.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) single_values: BTreeMap<String, Vec<String>>,
+    /// Whether the user accepted this run's values as a new baseline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) accepted: bool,
+    /// A commit that was already in the run's series and descends from the run's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ancestor_of: Option<String>,
 }
 
 /// The metrics of one cell (one combination of a workload's settings) in one run.
@@ -126,6 +168,7 @@ impl Entry {
         let mut machine = result.environment.machine_facts();
         let cluster = Some(result.environment.measured_cluster()).filter(Cluster::is_external);
         machine.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.to_string())));
+        let repeats = result.cells.iter().map(|cell| complete_repeats(cell).count());
         Ok(Entry {
             history_version: HISTORY_VERSION,
             run_id: result.run_id.clone(),
@@ -137,12 +180,21 @@ impl Entry {
             machine_name: machine_name(&result.environment),
             workload: result.workload.name.clone(),
             cells,
+            machine_facts: result.environment.machine_facts(),
+            cluster: Some(result.environment.measured_cluster()),
+            repeats: repeats.filter(|count| *count > 1).min(),
+            workload_settings: settings::of(result),
+            build_digest: Some(settings::build_digest(result)),
+            reread_settings: upgrade::reread_settings(result),
+            steal_percents: recorded_cells(result).map(steal::percent).collect(),
+            sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
+            ..Entry::default()
         })
     }
 }
 
 /// Returns the cells of `result` that its entry records, which are the complete ones.
-pub(super) fn recorded_cells(result: &RunResult) -> impl Iterator<Item = &Cell> {
+fn recorded_cells(result: &RunResult) -> impl Iterator<Item = &Cell> {
     result.cells.iter().filter(|cell| cell.status == Status::Complete)
 }
 
@@ -170,7 +222,7 @@ fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> 
     }
     Ok(EntryCell {
         name: cell.name.clone(),
-        settings: settings(result, cell),
+        settings: settings_digest(result, cell),
         figures,
         method: method::of(cell),
     })
@@ -197,7 +249,7 @@ fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
-fn settings(result: &RunResult, cell: &Cell) -> String {
+fn settings_digest(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::settings(result);
     settings.extend(cell.own_load());
     let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
@@ -276,9 +328,7 @@ mod tests {
         assert_eq!(earlier.workload.cluster.insert("shards".to_owned(), 2.into()), None);
         assert_eq!(earlier.workload.load.insert("connections".to_owned(), Value::Null), None);
 
-        let line = |result| {
-            serde_json::json!(crate::analysis::history::run::Run::new(result, "").unwrap())
-        };
+        let line = |result| serde_json::json!(Entry::new(result, "").unwrap());
         assert_eq!(line(&earlier), line(&new));
         assert_eq!(comparable::obstacles(&earlier, &new), comparable::obstacles(&new, &new));
     }

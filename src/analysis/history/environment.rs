@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::runtime::measure::machine::{MEMORY, UNKNOWN, differences};
 
-use super::run::{Run, is_same_cluster};
+use super::continuity::is_same_cluster;
+use super::entry::Entry;
 
 /// The keys of the machine facts that an administrator can change without replacing hardware.
 /// `is_setting` adds the `kernel.` keys.
@@ -25,23 +26,23 @@ fn is_setting(key: &str) -> bool {
 }
 
 /// Returns whether the machines of two runs differ at most in their software and settings.
-pub(super) fn is_same_hardware(one: &Run, other: &Run) -> bool {
+pub(super) fn is_same_hardware(one: &Entry, other: &Entry) -> bool {
     differences(&one.machine_facts, &other.machine_facts).all(|(key, ..)| is_setting(key))
 }
 
 /// Maps the digest of each machine in `runs` to the earliest digest with the same hardware and
 /// cluster, so that a changed setting does not start a new series. Digests between which the runs
 /// keep alternating are left out.
-pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
-    let mut hosts: Vec<&Run> = Vec::new();
+pub(super) fn hosts<'a>(runs: &[&'a Entry]) -> BTreeMap<&'a str, &'a str> {
+    let mut hosts: Vec<&Entry> = Vec::new();
     let mut host_of = BTreeMap::new();
     // The latest runs are visited first, because earlier releases did not record the cluster.
     for run in runs.iter().copied().rev().filter(|run| !run.machine_facts.is_empty()) {
-        let is_same = |host: &&Run| {
+        let is_same = |host: &&Entry| {
             is_same_cluster(host.cluster.as_ref(), run.cluster.as_ref())
                 && is_same_hardware(host, run)
         };
-        host_of.entry(run.entry.machine.as_str()).or_insert_with(|| {
+        host_of.entry(run.machine.as_str()).or_insert_with(|| {
             hosts.iter().position(is_same).unwrap_or_else(|| {
                 hosts.push(run);
                 hosts.len() - 1
@@ -50,7 +51,7 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     }
     let mut first_of = BTreeMap::new();
     for host in 0..hosts.len() {
-        let machines = runs.iter().copied().map(|run| run.entry.machine.as_str());
+        let machines = runs.iter().copied().map(|run| run.machine.as_str());
         let machines: Vec<_> =
             machines.filter(|machine| host_of.get(machine) == Some(&host)).collect();
         if !alternates(&machines) {
@@ -70,7 +71,7 @@ pub(super) fn alternates(values: &[&str]) -> bool {
 /// Returns the index of each run whose environment differs from that of the run before, with a
 /// description of the difference. A fact that keeps alternating, as in a pool of CI runners, is left
 /// out.
-pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
+pub(super) fn changes(runs: &[&Entry]) -> Vec<(usize, String)> {
     let mut found: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     let mut add = |at: usize, key: &str, before: &str, after: &str| {
         found.entry(at).or_default().push(format!("{key} {before} -> {after}"));

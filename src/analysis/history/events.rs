@@ -5,10 +5,9 @@ use std::cmp::Reverse;
 use std::ops::RangeInclusive;
 
 use super::changes::RUNS_MIN;
-use super::series::Step;
+use super::series::{Drift, Series, SettingChange, Step, StepRange};
 use super::timeline::Timeline;
 use super::titles::{self, Title};
-use super::trend::{Drift, SettingChange, StepRange, Trend};
 
 /// The length, in runs, below which a drift (a gradual change) may really be a step that noise has
 /// blurred.
@@ -17,7 +16,7 @@ const BLURRED_STEP_RUNS_MAX: usize = 2 * RUNS_MIN;
 /// A history's series (each is one metric's values over the runs), with their common time axis,
 /// their titles and the events that changed them.
 pub(super) struct Overview<'a> {
-    pub(super) trends: &'a [Trend],
+    pub(super) trends: &'a [Series],
     pub(super) timeline: Timeline<'a>,
     /// The title of each series, in the order of `trends`.
     pub(super) titles: Vec<Title>,
@@ -66,7 +65,7 @@ pub(super) struct Movement {
 }
 
 impl<'a> Overview<'a> {
-    pub(super) fn of(trends: &'a [Trend]) -> Overview<'a> {
+    pub(super) fn of(trends: &'a [Series]) -> Overview<'a> {
         let timeline = Timeline::of(trends);
         let mut ungrouped: Vec<Finding<'a>> = (trends.iter().zip(&timeline.slots_of).enumerate())
             .flat_map(|(series, (trend, slots))| findings(series, trend, slots))
@@ -180,7 +179,7 @@ impl Movement {
 
 /// Lists the changes found in `trend`, the series with the index `series`. `slots` holds the
 /// position of each of its points on the time axis that all series share.
-fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding<'a>> {
+fn findings<'a>(series: usize, trend: &'a Series, slots: &[usize]) -> Vec<Finding<'a>> {
     // Returns the earliest position on the shared time axis of a change that first shows at the
     // point `at`. That is just after the series' previous point, since the series may have skipped
     // the runs in between.
@@ -190,7 +189,7 @@ fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding
         Some(Finding { series, slots: first.min(slot)..=last.max(slot), slot, kind })
     };
     let instant = |at: usize, kind| finding(after_point_before(at.min(slots.len())), at, at, kind);
-    let steps = trend.series.steps.iter().zip(&trend.step_ranges).map(|(step, range)| {
+    let steps = trend.steps.iter().zip(&trend.step_ranges).map(|(step, range)| {
         let first = after_point_before((range.preceding + 1).min(range.earliest).min(slots.len()));
         finding(first, step.at, range.latest, Kind::Step(step, range))
     });
@@ -198,7 +197,7 @@ fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding
         .map(|drift| finding(slots[drift.first], drift.first, drift.last, Kind::Drift(drift)));
     let environments = (trend.environment_changes.iter())
         .map(|change| instant(change.at, Kind::Environment(&change.what, change.step.as_ref())));
-    let methods = (trend.series.method_changes.iter())
+    let methods = (trend.method_changes.iter())
         .map(|change| instant(change.at, Kind::Method(&change.before, &change.after)));
     let settings =
         trend.setting_changes.iter().map(|change| instant(change.at, Kind::Settings(change)));

@@ -6,14 +6,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-
 use crate::analysis::results;
 use crate::config::files;
-use crate::runtime::measure::machine;
 
 use super::entry::{Entry, HISTORY_VERSION};
-use super::run::Run;
 use super::{machines, names};
 
 /// The extension of a history file, which is named after its workload.
@@ -74,21 +70,15 @@ pub fn workloads(folder: &Path) -> Result<Vec<String>, HistoryError> {
 /// # Errors
 /// [`HistoryError`]
 pub fn load(file: &Path) -> Result<History, HistoryError> {
-    let (runs, complaints) = load_runs(file)?;
-    Ok(History { entries: runs.into_iter().map(|run| run.entry).collect(), complaints })
-}
-
-/// Reads a history as [`load`] does, and returns its runs and the warnings about invalid lines.
-pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let (lines, complaints) = read(file)?;
-    Ok((in_order(lines), complaints))
+    Ok(History { entries: in_order(lines), complaints })
 }
 
 /// Sorts the runs of `lines` by their start, and gives each machine one digest and each cell one
 /// name.
-fn in_order(mut lines: Vec<Run>) -> Vec<Run> {
+fn in_order(mut lines: Vec<Entry>) -> Vec<Entry> {
     machines::unify(&mut lines);
-    lines.sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
+    lines.sort_by(|a, b| a.started_at.cmp(&b.started_at));
     names::unify(&mut lines);
     lines
 }
@@ -98,7 +88,7 @@ pub(crate) struct HistoryFile {
     folder: PathBuf,
     path: PathBuf,
     /// The valid lines, in file order.
-    lines: Vec<Run>,
+    lines: Vec<Entry>,
     /// A warning about each invalid line.
     pub(crate) complaints: Vec<String>,
 }
@@ -111,7 +101,7 @@ impl HistoryFile {
         Ok(HistoryFile { folder: folder.to_owned(), path, lines, complaints })
     }
 
-    /// Returns the runs that `run` is judged against, as [`load_runs`] does: all runs or, if `run`
+    /// Returns the runs that `run` is judged against, as [`load`] does: all runs or, if `run`
     /// is already recorded, those before it. Also updates the machine digest, cell names and
     /// `accepted` flag of `run` to match the history.
     ///
@@ -119,11 +109,11 @@ impl HistoryFile {
     /// `ancestor_of`. A recorded run keeps the value with which it was recorded.
     pub(crate) fn runs_before(
         &self,
-        run: &mut Run,
-        descendant: impl FnOnce(&[Run], &Run) -> Option<String>,
-    ) -> Vec<Run> {
+        run: &mut Entry,
+        descendant: impl FnOnce(&[Entry], &Entry) -> Option<String>,
+    ) -> Vec<Entry> {
         let mut runs = in_order(self.lines.clone());
-        let own = runs.iter().position(|known| known.entry.run_id == run.entry.run_id);
+        let own = runs.iter().position(|known| known.run_id == run.run_id);
         run.accepted |= own.is_some_and(|own| runs[own].accepted);
         let recorded_mark = own.map(|own| runs[own].ancestor_of.clone());
         runs.truncate(own.unwrap_or(runs.len()));
@@ -137,10 +127,11 @@ impl HistoryFile {
         runs
     }
 
-    /// Appends `run` as [`append`] does. If a run that is already recorded is now accepted by the
-    /// user as an intended change, its line is appended again with `accepted` set.
-    pub(crate) fn append(&mut self, run: Run) -> Result<bool, HistoryError> {
-        let known = self.lines.iter().position(|known| known.entry.run_id == run.entry.run_id);
+    /// Appends `run` in one write, and syncs it. Returns whether a line was written. A run that is
+    /// already recorded is appended again only if the user has since accepted it as an intended
+    /// change.
+    pub(crate) fn append(&mut self, run: Entry) -> Result<bool, HistoryError> {
+        let known = self.lines.iter().position(|known| known.run_id == run.run_id);
         if known.is_some_and(|known| self.lines[known].accepted || !run.accepted) {
             return Ok(false);
         }
@@ -160,13 +151,13 @@ impl HistoryFile {
 
 /// Returns the valid lines in file order, and a warning about each invalid line. A run that has
 /// several lines, as after copies of a history were joined, is returned once.
-fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
+fn read(file: &Path) -> Result<(Vec<Entry>, Vec<String>), HistoryError> {
     let bytes = match fs::read(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         other => other.map_err(failed("read", file))?,
     };
     let mut index_of_run = BTreeMap::new();
-    let (mut valid, mut complaints) = (Vec::<Run>::new(), Vec::new());
+    let (mut valid, mut complaints) = (Vec::<Entry>::new(), Vec::new());
     // Each line is decoded by itself, so that a malformed byte spoils only its own line, and so
     // that joined copies of a history may each have a byte order mark.
     let lines = bytes.split(|&byte| byte == b'\n').map(files::decode).enumerate();
@@ -175,17 +166,17 @@ fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     {
         let parsed = match is_malformed {
             true => Err(serde::de::Error::custom("a byte is not UTF-8")),
-            false => serde_json::from_str::<Run>(&line),
+            false => serde_json::from_str::<Entry>(&line),
         };
         match parsed {
-            Ok(line) if line.entry.history_version == HISTORY_VERSION => {
-                let at = *index_of_run.entry(line.entry.run_id.clone()).or_insert(valid.len());
+            Ok(line) if line.history_version == HISTORY_VERSION => {
+                let at = *index_of_run.entry(line.run_id.clone()).or_insert(valid.len());
                 match valid.get_mut(at) {
                     Some(known) => known.accepted |= line.accepted,
                     None => valid.push(line),
                 }
             }
-            Ok(Run { entry, .. }) => complaints.push(format!(
+            Ok(entry) => complaints.push(format!(
                 "{}:{}: history_version = {}: must be {HISTORY_VERSION}; skipped",
                 file.display(),
                 index + 1,
@@ -199,30 +190,6 @@ fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
         }
     }
     Ok((valid, complaints))
-}
-
-/// Appends `entry` to the history of its workload below `folder`, in one write, and syncs it.
-/// Returns whether it was new: a run that is there already is not appended again.
-///
-/// # Errors
-/// [`HistoryError`]
-pub fn append(folder: &Path, entry: &Entry) -> Result<bool, HistoryError> {
-    append_with_machine(folder, entry, &Value::Null)
-}
-
-/// Appends `entry` as [`append`] does, and also stores the machine's facts from the result's
-/// `environment`, so that the machine is recognised after a reboot.
-///
-/// # Errors
-/// [`HistoryError`]
-pub fn append_with_machine(
-    folder: &Path,
-    entry: &Entry,
-    environment: &Value,
-) -> Result<bool, HistoryError> {
-    let machine_facts = machine::recorded(environment);
-    let run = Run { machine_facts, ..entry.clone().into() };
-    HistoryFile::open(folder, &entry.workload)?.append(run)
 }
 
 /// Appends the line `json` to `file` in one write, and syncs it.

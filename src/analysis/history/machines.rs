@@ -12,8 +12,8 @@ use crate::runtime::measure::machine::{
     DEVICE_NAME, FORMERLY_UNKNOWN, Facts, MEMORY, UNKNOWN, device_kind, differences,
 };
 
+use super::continuity::is_same_cluster;
 use super::entry::Entry;
-use super::run::{Run, is_same_cluster};
 
 const PAGE_BYTES: usize = 4096;
 /// The largest difference, in bytes, between the memory sizes that one machine is assumed to report
@@ -23,10 +23,10 @@ const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
 /// Gives each entry the [`Entry::machine`] of the first line from the same machine and cluster. An
 /// entry whose machine cannot be identified is left unchanged.
-pub(super) fn unify(lines: &mut [Run]) {
+pub(super) fn unify(lines: &mut [Entry]) {
     let indices = machine_of_each(lines);
     let mut first: BTreeMap<usize, String> = BTreeMap::new();
-    for (Run { entry, .. }, index) in lines.iter_mut().zip(indices) {
+    for (entry, index) in lines.iter_mut().zip(indices) {
         let Some(index) = index else { continue };
         // Two different clusters can have the same digest, so it is rehashed until it is unique.
         while !first.contains_key(&index) && first.values().any(|taken| *taken == entry.machine) {
@@ -39,20 +39,20 @@ pub(super) fn unify(lines: &mut [Run]) {
 
 /// Returns, for each line, the index of its machine among those whose facts are known, or `None` if
 /// it matches none.
-fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
-    let (described, bare): (Vec<&Run>, Vec<&Run>) =
+fn machine_of_each(lines: &[Entry]) -> Vec<Option<usize>> {
+    let (described, bare): (Vec<&Entry>, Vec<&Entry>) =
         lines.iter().partition(|line| !line.machine_facts.is_empty());
     // The digests of lines without facts, by machine name. A digest is removed once it is matched
     // to a machine.
     let mut unclaimed: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for Run { entry, .. } in bare {
+    for entry in bare {
         unclaimed.entry(&entry.machine_name).or_default().insert(&entry.machine);
     }
     let mut machines: Vec<(&Facts, Option<&Cluster>)> = Vec::new();
     let mut of_described = Vec::new();
     let mut index_of: BTreeMap<&str, usize> = BTreeMap::new();
     let mut searched = BTreeSet::new();
-    for Run { entry, machine_facts: facts, cluster, .. } in described {
+    for entry @ Entry { machine_facts: facts, cluster, .. } in described {
         let known = machines.iter().position(|(known, its_cluster)| {
             differences(known, facts).next().is_none()
                 && is_same_cluster(*its_cluster, cluster.as_ref())
@@ -85,8 +85,8 @@ fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
         }
     }
     let mut of_described = of_described.into_iter();
-    let index = |line: &Run| match line.machine_facts.is_empty() {
-        true => index_of.get(line.entry.machine.as_str()).copied(),
+    let index = |line: &Entry| match line.machine_facts.is_empty() {
+        true => index_of.get(line.machine.as_str()).copied(),
         false => of_described.next(),
     };
     lines.iter().map(index).collect()

@@ -5,15 +5,14 @@ use std::collections::BTreeMap;
 use crate::analysis::compare::adapted;
 use crate::analysis::compare::comparable::Kind;
 
-use super::entry::EntryCell;
+use super::entry::{Entry, EntryCell};
 use super::environment;
-use super::run::Run;
 
 /// A new run, and the earlier runs that may serve as its baseline.
 pub(super) struct Matcher<'a> {
-    pub(super) run: &'a Run,
+    pub(super) run: &'a Entry,
     /// The runs of the history, oldest first, without the reruns of older commits.
-    pub(super) earlier: Vec<&'a Run>,
+    pub(super) earlier: Vec<&'a Entry>,
     hosts: BTreeMap<&'a str, &'a str>,
     allow: &'a [Kind],
 }
@@ -21,7 +20,7 @@ pub(super) struct Matcher<'a> {
 impl<'a> Matcher<'a> {
     /// `history` must be sorted by time and must not contain `run`. The kinds of difference in
     /// `allow` do not prevent a match.
-    pub(super) fn new(history: &'a [Run], run: &'a Run, allow: &'a [Kind]) -> Matcher<'a> {
+    pub(super) fn new(history: &'a [Entry], run: &'a Entry, allow: &'a [Kind]) -> Matcher<'a> {
         let hosts = environment::hosts(&history.iter().chain([run]).collect::<Vec<_>>());
         let earlier = history.iter().filter(|earlier| !earlier.is_rerun()).collect();
         Matcher { run, earlier, hosts, allow }
@@ -32,31 +31,31 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the earlier runs that have the new run's environment and at least one of its cells.
-    pub(super) fn comparable(&self) -> Vec<&'a Run> {
+    pub(super) fn comparable(&self) -> Vec<&'a Entry> {
         let earlier = self.earlier.iter().copied();
         earlier.filter(|run| self.shares_environment(run) && self.shares_cell(run)).collect()
     }
 
     /// Returns whether `earlier` counts as measured on the new run's machine and cluster.
-    pub(super) fn shares_environment(&self, earlier: &Run) -> bool {
-        let host = |run: &Run| self.hosts.get(run.entry.machine.as_str()).copied();
-        earlier.entry.machine == self.run.entry.machine
+    pub(super) fn shares_environment(&self, earlier: &Entry) -> bool {
+        let host = |run: &Entry| self.hosts.get(run.machine.as_str()).copied();
+        earlier.machine == self.run.machine
             || host(self.run).is_some() && host(earlier) == host(self.run)
             || self.allows(Kind::Environment)
     }
 
-    pub(super) fn shares_cell(&self, earlier: &Run) -> bool {
-        earlier.entry.cells.iter().any(|cell| self.is_measured(earlier, cell))
+    pub(super) fn shares_cell(&self, earlier: &Entry) -> bool {
+        earlier.cells.iter().any(|cell| self.is_measured(earlier, cell))
     }
 
     /// Returns whether the new run measured `cell`, a cell of `earlier`.
-    fn is_measured(&self, earlier: &Run, cell: &EntryCell) -> bool {
-        self.run.entry.cells.iter().any(|own| self.are_twins(earlier, own, cell))
+    fn is_measured(&self, earlier: &Entry, cell: &EntryCell) -> bool {
+        self.run.cells.iter().any(|own| self.are_twins(earlier, own, cell))
     }
 
     /// Returns the cell of `earlier` that measured the same as `cell`, a cell of the new run.
-    pub(super) fn twin(&self, earlier: &'a Run, cell: &EntryCell) -> Option<&'a EntryCell> {
-        earlier.entry.cells.iter().find(|other| self.are_twins(earlier, other, cell))
+    pub(super) fn twin(&self, earlier: &'a Entry, cell: &EntryCell) -> Option<&'a EntryCell> {
+        earlier.cells.iter().find(|other| self.are_twins(earlier, other, cell))
     }
 
     /// Returns whether the metric `name` is comparable between `cell` and its `twin` in `earlier`.
@@ -65,25 +64,25 @@ impl<'a> Matcher<'a> {
         &self,
         name: &str,
         cell: &EntryCell,
-        (earlier, twin): (&Run, &EntryCell),
+        (earlier, twin): (&Entry, &EntryCell),
     ) -> bool {
         self.has_same_settings(earlier, cell, twin) || adapted::is_unaffected(&cell.name, name)
     }
 
     /// Returns whether the new run lacks `cell`, a cell of `earlier`, and should not. A measurement
     /// of single values may be left out.
-    pub(super) fn misses(&self, earlier: &Run, cell: &EntryCell) -> bool {
+    pub(super) fn misses(&self, earlier: &Entry, cell: &EntryCell) -> bool {
         let is_left_out =
             earlier.single_values.contains_key(&cell.name) && self.run.cell(&cell.name).is_none();
         !is_left_out && !self.is_measured(earlier, cell)
     }
 
-    fn are_twins(&self, earlier: &Run, one: &EntryCell, other: &EntryCell) -> bool {
+    fn are_twins(&self, earlier: &Entry, one: &EntryCell, other: &EntryCell) -> bool {
         one.name == other.name
             && (self.has_same_settings(earlier, one, other) || self.run.adapts(earlier, &one.name))
     }
 
-    fn has_same_settings(&self, earlier: &Run, one: &EntryCell, other: &EntryCell) -> bool {
+    fn has_same_settings(&self, earlier: &Entry, one: &EntryCell, other: &EntryCell) -> bool {
         one.settings == other.settings || self.allows(Kind::Workload) || self.run.continues(earlier)
     }
 }
@@ -94,12 +93,12 @@ impl<'a> Matcher<'a> {
 /// Runs before the latest accepted one are left out, so that the runs after an accepted rollback
 /// count although the abandoned commits descend from theirs.
 pub(crate) fn preceding_commits<'a>(
-    history: &'a [Run],
-    run: &'a Run,
+    history: &'a [Entry],
+    run: &'a Entry,
     allow: &'a [Kind],
 ) -> Vec<&'a str> {
     let mut runs = Matcher::new(history, run, allow).comparable();
-    runs.retain(|earlier| earlier.entry.started_at <= run.entry.started_at);
+    runs.retain(|earlier| earlier.started_at <= run.started_at);
     let from = runs.iter().rposition(|earlier| earlier.accepted).unwrap_or(0);
-    runs[from..].iter().map(|earlier| earlier.entry.commit.as_str()).collect()
+    runs[from..].iter().map(|earlier| earlier.commit.as_str()).collect()
 }

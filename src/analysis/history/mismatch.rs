@@ -6,10 +6,10 @@ use serde::Serialize;
 use crate::analysis::compare::comparable::Kind;
 use crate::runtime::measure::machine::differences;
 
-use super::entry::EntryCell;
+use super::continuity::is_same_cluster;
+use super::entry::{Entry, EntryCell};
 use super::matching::Matcher;
 use super::names::without_rate;
-use super::run::{Run, is_same_cluster};
 use super::{environment, settings, text};
 
 /// The largest ratio between two achieved rates that is not reported as a change of the rate
@@ -61,12 +61,12 @@ impl Mismatch {
             allow.push(Kind::Workload);
         }
         // Even under `--allow workload`, the regression gate matches cells by their names.
-        if !run.entry.cells.iter().any(|cell| closest.cell(&cell.name).is_some()) {
+        if !run.cells.iter().any(|cell| closest.cell(&cell.name).is_some()) {
             allow.clear();
         }
         Some(Mismatch {
-            commit: closest.entry.commit.clone(),
-            started_at: closest.entry.started_at.clone(),
+            commit: closest.commit.clone(),
+            started_at: closest.started_at.clone(),
             differences,
             allow,
             expected: is_expected(matcher, closest),
@@ -92,7 +92,7 @@ impl Change {
 }
 
 /// Returns the latest of the earlier runs that are most like the new one.
-fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Run> {
+fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Entry> {
     matcher.earlier.iter().copied().max_by_key(|earlier| {
         (
             matcher.shares_environment(earlier),
@@ -110,7 +110,7 @@ fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Run> {
 
 /// Returns whether the new run differs from `earlier` only in its machine or its release of
 /// ackmark, and not in the cluster or the workload that the user chose.
-fn is_expected(matcher: &Matcher<'_>, earlier: &Run) -> bool {
+fn is_expected(matcher: &Matcher<'_>, earlier: &Entry) -> bool {
     let run = matcher.run;
     let has_same_cluster = matcher.allows(Kind::Environment)
         || is_same_cluster(earlier.cluster.as_ref(), run.cluster.as_ref());
@@ -119,7 +119,7 @@ fn is_expected(matcher: &Matcher<'_>, earlier: &Run) -> bool {
 
 /// Returns whether `run` comes from another build of ackmark than `earlier`, has a cell of the same
 /// name, and differs in no setting except those that have this build's default.
-fn is_upgrade_alone(earlier: &Run, run: &Run) -> bool {
+fn is_upgrade_alone(earlier: &Entry, run: &Entry) -> bool {
     !run.has_build_of(earlier)
         && namesakes(earlier, run).is_some()
         && settings::changed(earlier, run)
@@ -127,7 +127,7 @@ fn is_upgrade_alone(earlier: &Run, run: &Run) -> bool {
             .all(|(key, _, now)| settings::is_default(key, now))
 }
 
-fn environment_differences(earlier: &Run, run: &Run) -> Vec<String> {
+fn environment_differences(earlier: &Entry, run: &Entry) -> Vec<String> {
     let mut found = Vec::new();
     if let (Some(then), Some(now)) = (&earlier.cluster, &run.cluster)
         && !then.is_same(now)
@@ -143,7 +143,7 @@ fn environment_differences(earlier: &Run, run: &Run) -> Vec<String> {
 }
 
 /// Describes what differs between the cells of `earlier` and of `run`.
-fn workload_difference(earlier: &Run, run: &Run) -> String {
+fn workload_difference(earlier: &Entry, run: &Entry) -> String {
     let mut changed = settings::changed(earlier, run);
     if changed.is_empty() && run.has_build_of(earlier) {
         changed = settings::added_or_removed(earlier, run);
@@ -156,7 +156,7 @@ fn workload_difference(earlier: &Run, run: &Run) -> String {
     // The lines of earlier releases have no settings, only cell names, digests and values.
     let Some((then, now)) = namesakes(earlier, run) else {
         let [then, now] = [earlier, run].map(|run| {
-            run.entry.cells.iter().map(|cell| cell.name.as_str()).collect::<Vec<_>>().join(", ")
+            run.cells.iter().map(|cell| cell.name.as_str()).collect::<Vec<_>>().join(", ")
         });
         return format!("the cells were {then} and are {now}");
     };
@@ -175,16 +175,20 @@ fn workload_difference(earlier: &Run, run: &Run) -> String {
 }
 
 /// Returns the first cells of `earlier` and of `run` whose names differ at most in the rate.
-fn namesakes<'a>(earlier: &'a Run, run: &'a Run) -> Option<(&'a EntryCell, &'a EntryCell)> {
-    earlier.entry.cells.iter().find_map(|then| {
+fn namesakes<'a>(earlier: &'a Entry, run: &'a Entry) -> Option<(&'a EntryCell, &'a EntryCell)> {
+    earlier.cells.iter().find_map(|then| {
         let is_namesake = |now: &&EntryCell| without_rate(&now.name) == without_rate(&then.name);
-        Some((then, run.entry.cells.iter().find(is_namesake)?))
+        Some((then, run.cells.iter().find(is_namesake)?))
     })
 }
 
-fn changes(earlier: &Run, run: &Run, metrics: impl Fn(&EntryCell) -> Vec<String>) -> Vec<Change> {
+fn changes(
+    earlier: &Entry,
+    run: &Entry,
+    metrics: impl Fn(&EntryCell) -> Vec<String>,
+) -> Vec<Change> {
     let mut changes = Vec::new();
-    for cell in &run.entry.cells {
+    for cell in &run.cells {
         let Some(before) = counterpart(earlier, run, cell) else { continue };
         for name in metrics(cell) {
             let Some((base, new)) = before.figure(&name).zip(cell.figure(&name)) else {
@@ -207,17 +211,16 @@ fn changes(earlier: &Run, run: &Run, metrics: impl Fn(&EntryCell) -> Vec<String>
 
 /// Returns the cell of `earlier` that has the name of `cell`, or else the same distinguishing words
 /// in its name. If all cells changed from `fsync` to `direct`, `acks=1` thus still finds `acks=1`.
-fn counterpart<'a>(earlier: &'a Run, run: &Run, cell: &EntryCell) -> Option<&'a EntryCell> {
+fn counterpart<'a>(earlier: &'a Entry, run: &Entry, cell: &EntryCell) -> Option<&'a EntryCell> {
     earlier.cell(&cell.name).or_else(|| {
         let words = distinguishing_words(run, cell);
-        earlier.entry.cells.iter().find(|other| distinguishing_words(earlier, other) == words)
+        earlier.cells.iter().find(|other| distinguishing_words(earlier, other) == words)
     })
 }
 
 /// Returns the words of the name of `cell` that some other cell of `run` lacks.
-fn distinguishing_words<'a>(run: &Run, cell: &'a EntryCell) -> Vec<&'a str> {
-    let is_common = |word: &str| {
-        run.entry.cells.iter().all(|other| other.name.split(' ').any(|own| own == word))
-    };
+fn distinguishing_words<'a>(run: &Entry, cell: &'a EntryCell) -> Vec<&'a str> {
+    let is_common =
+        |word: &str| run.cells.iter().all(|other| other.name.split(' ').any(|own| own == word));
     cell.name.split(' ').filter(|word| !is_common(word)).collect()
 }

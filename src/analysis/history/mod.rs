@@ -7,9 +7,11 @@
 //! cause), [`text`], [`page`] and [`export`] (output). The module reads no result folder and starts
 //! no run.
 
+mod assembly;
 mod baseline;
 mod blame;
 pub mod changes;
+mod continuity;
 pub mod entry;
 mod environment;
 mod events;
@@ -24,7 +26,6 @@ mod model;
 mod names;
 mod noise;
 pub mod page;
-pub(crate) mod run;
 mod segments;
 pub mod series;
 mod settings;

@@ -4,15 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use super::entry::EntryCell;
-use super::run::Run;
+use super::entry::{Entry, EntryCell};
 
 /// Renames each cell to the name that it has in the last of `runs` that measured it. A cell keeps
 /// its longer name if, in some run, only that name distinguishes it from another cell.
-pub(super) fn unify(runs: &mut [Run]) {
+pub(super) fn unify(runs: &mut [Entry]) {
     let series = |cell: &EntryCell| (stem(&cell.name).to_owned(), cell.settings.clone());
     let mut names: BTreeMap<(String, String), String> = BTreeMap::new();
-    for cells in runs.iter().rev().map(|run| &run.entry.cells) {
+    for cells in runs.iter().rev().map(|run| &run.cells) {
         for cell in cells {
             let name = names.entry(series(cell)).or_insert_with(|| cell.name.clone()).clone();
             let has_name = |other: &EntryCell| {
@@ -24,7 +23,7 @@ pub(super) fn unify(runs: &mut [Run]) {
             }
         }
     }
-    for cell in runs.iter_mut().flat_map(|run| &mut run.entry.cells) {
+    for cell in runs.iter_mut().flat_map(|run| &mut run.cells) {
         let name = &names[&series(cell)];
         cell.name.clone_from(name);
     }

@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use crate::analysis::compare::comparable::Kind;
+use crate::analysis::compare::steal::Rise;
 use crate::analysis::compare::{adapted, outages};
+use crate::runtime::measure::machine::Facts;
 
-use super::changes::RUNS_MIN;
+use super::changes::{RUNS_MIN, Stretch};
 use super::entry::{Entry, Figure};
-use super::run::Run;
-use super::{environment, trend};
+use super::environment;
 
 /// The percentiles that are tracked over time. Higher percentiles of a short run are mostly noise,
 /// and appear only in exports.
@@ -53,8 +54,9 @@ pub struct Step {
     pub is_worse: bool,
 }
 
-/// The values over time of one metric of one cell on one machine.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+/// The values over time of one metric of one cell on one machine, with the changes found in
+/// them, as `trend --json` prints them.
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Series {
     /// The digest that identifies the machine.
     pub machine: String,
@@ -79,11 +81,81 @@ pub struct Series {
     /// for between them, not across them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub method_changes: Vec<MethodChange>,
+    /// The range of runs in which each of the series' steps may lie.
+    pub(super) step_ranges: Vec<StepRange>,
+    pub(super) drifts: Vec<Drift>,
+    pub(super) environment_changes: Vec<EnvironmentChange>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) setting_changes: Vec<SettingChange>,
+    /// The indexes of the points that are reruns of older commits. No change is found in them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) reruns: Vec<usize>,
+    #[serde(skip)]
+    pub(super) stretches: Vec<Stretch>,
+    /// The workload's settings in the latest run, without those that changed within the series.
+    #[serde(skip)]
+    pub(super) workload_settings: BTreeMap<String, String>,
+    /// The machine's facts in the latest run.
+    #[serde(skip)]
+    pub(super) machine_facts: Facts,
+}
+
+/// The range of runs in which a step lies, with 95 % confidence.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct StepRange {
+    /// The lower and the upper bound of [`Step::at`].
+    pub(super) earliest: usize,
+    pub(super) latest: usize,
+    /// The number of runs at which the step may lie.
+    #[serde(skip)]
+    pub(super) candidates: usize,
+    /// The index of the last run that is clearly before the step.
+    #[serde(skip)]
+    pub(super) preceding: usize,
+    /// The last commit that is clearly before the step.
+    pub(super) last_before: String,
+    /// The first commit that is clearly after the step.
+    pub(super) first_after: String,
+    /// The CPU steal before and after a step for the worse, if its rise may explain the step.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) steal: Option<Rise>,
+}
+
+/// A gradual change, for which no commit is named.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Drift {
+    /// The indexes of the drift's first and last run.
+    pub(super) first: usize,
+    pub(super) last: usize,
+    pub(super) before: f64,
+    pub(super) after: f64,
+    pub(super) is_worse: bool,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct EnvironmentChange {
+    /// The index of the first run in the new environment.
+    pub(super) at: usize,
+    pub(super) what: String,
+    /// The step that is attributed to the change of environment. This step is not listed among the
+    /// series' steps.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) step: Option<Step>,
+}
+
+/// A change of the workload's settings within a series.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct SettingChange {
+    /// The index of the first run with the new settings.
+    pub(super) at: usize,
+    pub(super) what: String,
+    /// Whether steps are searched for across the change, as under `--allow workload`.
+    #[serde(skip)]
+    pub(super) is_allowed: bool,
 }
 
 /// A change in how a cell was measured, such as its log layout or segment preparation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct MethodChange {
     /// The index of the first run with the new method.
     pub at: usize,
@@ -94,9 +166,16 @@ pub struct MethodChange {
 }
 
 impl Series {
-    /// Returns whether the series has enough runs to be searched for changes.
-    pub fn is_long_enough(&self) -> bool {
-        self.points.len() >= RUNS_MIN
+    /// Returns whether no step or drift was found.
+    pub(super) fn is_steady(&self) -> bool {
+        self.steps.is_empty()
+            && self.drifts.is_empty()
+            && self.environment_changes.iter().all(|change| change.step.is_none())
+    }
+
+    /// Returns whether the series has enough runs, besides reruns, to be searched for changes.
+    pub(super) fn is_long_enough(&self) -> bool {
+        self.points.len() - self.reruns.len() >= RUNS_MIN
     }
 }
 
@@ -124,24 +203,16 @@ impl Joining {
     }
 }
 
-/// Returns the tracked series of `entries` with their steps, in the order in which they first
-/// appear. The search is deterministic and ignores the seed.
-pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
-    let runs: Vec<_> = entries.iter().cloned().map(Run::from).collect();
-    trend::of(&runs, same_within).into_iter().map(|trend| trend.series).collect()
-}
-
 /// Returns the tracked series of `runs` without searching for steps, each with the run that every
 /// point came from.
-pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)> {
+pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Entry>)> {
     let machines = machines(runs, joining);
     let alternating = alternating_cells(runs, &machines);
-    let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
+    let mut all: Vec<(Series, Vec<&Entry>)> = Vec::new();
     // The method of each series' latest run that is not a rerun.
     let mut methods: Vec<String> = Vec::new();
     for (run, machine) in runs.iter().zip(machines) {
-        let entry = &run.entry;
-        for cell in &entry.cells {
+        for cell in &run.cells {
             let method = cell.method_text();
             let is_joined = joining.any_settings
                 || joining.replaced_settings
@@ -149,20 +220,20 @@ pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)
             let has_single_values = run.single_values.contains_key(&cell.name);
             let tracked = cell.figures.iter();
             for figure in tracked.filter(|figure| has_single_values || is_tracked(figure)) {
-                let is_adapted = |sources: &[&Run]| {
+                let is_adapted = |sources: &[&Entry]| {
                     adapted::is_unaffected(&cell.name, &figure.name)
                         && sources.last().is_some_and(|last| run.adapts(last, &cell.name))
                 };
-                let is_it = |(series, sources): &(Series, Vec<&Run>)| {
+                let is_it = |(series, sources): &(Series, Vec<&Entry>)| {
                     series.machine == machine
                         && series.cell == cell.name
                         && series.figure == figure.name
                         && (is_joined || series.settings == cell.settings || is_adapted(sources))
                 };
                 let point = Point {
-                    started_at: entry.started_at.clone(),
-                    commit: entry.commit.clone(),
-                    version: entry.version.clone(),
+                    started_at: run.started_at.clone(),
+                    commit: run.commit.clone(),
+                    version: run.version.clone(),
                     value: figure.value,
                     interval: figure.interval,
                 };
@@ -171,15 +242,12 @@ pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)
                     methods.push(method.clone());
                     let series = Series {
                         machine: machine.to_owned(),
-                        machine_name: String::new(),
                         cell: cell.name.clone(),
                         settings: cell.settings.clone(),
                         figure: figure.name.clone(),
                         unit: figure.unit.clone(),
                         bigger_is_better: figure.bigger_is_better,
-                        points: Vec::new(),
-                        steps: Vec::new(),
-                        method_changes: Vec::new(),
+                        ..Series::default()
                     };
                     all.push((series, Vec::new()));
                 }
@@ -202,18 +270,18 @@ pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)
 }
 
 /// Returns the digest of the machine to whose series each run belongs.
-fn machines(runs: &[Run], joining: Joining) -> Vec<&str> {
+fn machines(runs: &[Entry], joining: Joining) -> Vec<&str> {
     let hosts = environment::hosts(&runs.iter().collect::<Vec<_>>());
     let digests = runs.iter().map(|run| if joining.any_environment { &runs[0] } else { run });
-    let digests = digests.map(|run| run.entry.machine.as_str());
+    let digests = digests.map(|run| run.machine.as_str());
     digests.map(|digest| hosts.get(digest).copied().unwrap_or(digest)).collect()
 }
 
 /// Returns the machine and the name of each cell whose settings keep alternating.
-fn alternating_cells<'a>(runs: &'a [Run], machines: &[&'a str]) -> BTreeSet<(&'a str, &'a str)> {
+fn alternating_cells<'a>(runs: &'a [Entry], machines: &[&'a str]) -> BTreeSet<(&'a str, &'a str)> {
     let mut settings: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for (run, machine) in runs.iter().zip(machines).filter(|(run, _)| !run.is_rerun()) {
-        for cell in &run.entry.cells {
+        for cell in &run.cells {
             settings.entry((*machine, cell.name.as_str())).or_default().push(&cell.settings);
         }
     }

@@ -7,8 +7,8 @@ use crate::analysis::compare::comparable;
 use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{RunResult, Workload};
 
+use super::entry::Entry;
 use super::machines::digest;
-use super::run::Run;
 
 /// The values of the settings that a line may lack.
 static IMPLIED: LazyLock<BTreeMap<String, String>> =
@@ -68,7 +68,7 @@ pub(super) fn publishable(mut settings: BTreeMap<String, String>) -> BTreeMap<St
 
 /// Returns the key, the old value and the new value of each setting that differs between `earlier`
 /// and `later`. The list is empty if one of them comes from a release that stored no settings.
-pub(super) fn changed(earlier: &Run, later: &Run) -> Vec<(String, String, String)> {
+pub(super) fn changed(earlier: &Entry, later: &Entry) -> Vec<(String, String, String)> {
     if earlier.workload_settings.is_empty() || later.workload_settings.is_empty() {
         return Vec::new();
     }
@@ -81,7 +81,7 @@ pub(super) fn changed(earlier: &Run, later: &Run) -> Vec<(String, String, String
 }
 
 /// Returns the settings that only one of the runs has, in the form of [`changed`].
-pub(super) fn added_or_removed(earlier: &Run, later: &Run) -> Vec<(String, String, String)> {
+pub(super) fn added_or_removed(earlier: &Entry, later: &Entry) -> Vec<(String, String, String)> {
     let (mut before, mut after) =
         (earlier.workload_settings.clone(), later.workload_settings.clone());
     for key in earlier.workload_settings.keys().chain(later.workload_settings.keys()) {

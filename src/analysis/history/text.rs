@@ -9,9 +9,8 @@ use crate::analysis::report::words::counted;
 
 use super::changes::RUNS_MIN;
 use super::events::{Event, Finding, Kind, Movement, Overview};
-use super::series::{Series, Step};
+use super::series::{Series, Step, StepRange};
 use super::titles;
-use super::trend::{StepRange, Trend};
 
 /// The number of digits of a commit id that are shown.
 const COMMIT_WIDTH: usize = 12;
@@ -23,14 +22,8 @@ const COMMIT_ID_DIGITS: usize = 40;
 const METRICS_NAMED_MAX: usize = 6;
 const CELLS_NAMED_MAX: usize = 3;
 
-/// Renders the changes that were found in `series`. Each line ends with `\n`.
-pub fn render(workload: &str, series: &[Series]) -> String {
-    let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
-    render_trends(workload, &trends)
-}
-
-/// Renders the changes as [`render`] does, including drifts and changes of environment.
-pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
+/// Renders the steps, drifts and other changes that were found in `trends`. Each line ends with `\n`.
+pub(crate) fn render(workload: &str, trends: &[Series]) -> String {
     let overview = Overview::of(trends);
     let mut summary = vec![Block::Paragraph(format!("{workload}: {}", headline(&overview)))];
     let mut details = Vec::new();
@@ -49,7 +42,7 @@ pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
 /// Returns the headline, such as `2 changes in 36 series of up to 14 runs`.
 pub(super) fn headline(overview: &Overview<'_>) -> String {
     let trends = overview.trends;
-    let runs = trends.iter().map(|trend| trend.series.points.len()).max().unwrap_or(0);
+    let runs = trends.iter().map(|trend| trend.points.len()).max().unwrap_or(0);
     let history = format!("{} series of up to {}", trends.len(), counted(runs, "run"));
     match overview.events.len() {
         0 if runs < RUNS_MIN => history,
@@ -60,8 +53,8 @@ pub(super) fn headline(overview: &Overview<'_>) -> String {
 
 /// Returns lines that say how many series had no change or were too short to search, and on which
 /// machines they were measured.
-pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
-    let (long, short): (Vec<&Trend>, Vec<&Trend>) =
+pub(super) fn scope(trends: &[Series]) -> Vec<String> {
+    let (long, short): (Vec<&Series>, Vec<&Series>) =
         trends.iter().partition(|trend| trend.is_long_enough());
     let steady = long.iter().filter(|trend| trend.is_steady()).count();
     let mut lines = Vec::new();
@@ -72,7 +65,7 @@ pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
         lines.push(format!("{} series too short: detection needs {RUNS_MIN} runs", short.len()));
     }
     let reruns = trends.iter().flat_map(|trend| {
-        let points = trend.reruns.iter().map(|&at| &trend.series.points[at]);
+        let points = trend.reruns.iter().map(|&at| &trend.points[at]);
         points.map(|point| (&point.started_at, &point.commit))
     });
     match reruns.collect::<BTreeSet<_>>().len() {
@@ -129,7 +122,7 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
         let most = percents.iter().copied().fold(least, f64::max);
         let size = if least < most { format!("{least} to {most}") } else { least.to_string() };
         findings.sort_by_key(|finding| finding.series);
-        let metrics = findings.iter().map(|finding| &overview.trends[finding.series].series.figure);
+        let metrics = findings.iter().map(|finding| &overview.trends[finding.series].figure);
         let cells = findings.iter().map(|finding| &overview.titles[finding.series].whole);
         Some(format!(
             "{} by {size} % in {}, for {}",
@@ -159,7 +152,7 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
 pub(super) fn detail_lines(overview: &Overview<'_>, event: &Event<'_>) -> Vec<String> {
     let mut lines = Vec::new();
     for (finding, movement) in in_order_of_series(event) {
-        let series = &overview.trends[finding.series].series;
+        let series = &overview.trends[finding.series];
         let (cell, size) = (&overview.titles[finding.series].whole, size(series, movement));
         let position = position(overview, finding).map(|words| format!(", {words}"));
         lines.push(format!("{cell}: {} {size}{}", series.figure, position.unwrap_or_default()));
@@ -190,7 +183,7 @@ fn position(overview: &Overview<'_>, finding: &Finding<'_>) -> Option<String> {
             Some(commits(step, range) + &stolen.unwrap_or_default())
         }
         Kind::Drift(drift) => {
-            let points = &overview.trends[finding.series].series.points;
+            let points = &overview.trends[finding.series].points;
             let [from, to] = [drift.first, drift.last].map(|at| date(&points[at].started_at));
             Some(format!(
                 "as a drift over {} runs from {from} to {to}",

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::runtime::measure::machine::differences;
 
 use super::names::without_rate;
-use super::trend::Trend;
+use super::series::Series;
 
 /// The durability modes as they appear in the names of cells, in the order of their colours.
 pub(super) const MODES: [&str; 6] =
@@ -29,35 +29,34 @@ pub(super) struct Title {
 }
 
 /// Returns the title of each series.
-pub(super) fn of(trends: &[Trend]) -> Vec<Title> {
+pub(super) fn of(trends: &[Series]) -> Vec<Title> {
     let keys = differing_keys(trends);
     let machines = first_of_each_machine(trends);
     let settings: Vec<Vec<String>> =
         trends.iter().map(|trend| named_settings(trend, &keys)).collect();
-    let title = |(trend, named): (&Trend, &Vec<String>)| {
+    let title = |(trend, named): (&Series, &Vec<String>)| {
         let mut remarks = named.clone();
         let mut others = trends.iter().zip(&settings);
         if others.any(|(other, also_named)| are_namesakes(trend, other) && also_named == named) {
             remarks.push(format!("settings of {}", first_start(trend, trends)));
         }
         if machines.len() > 1 {
-            let earlier =
-                machines.iter().take_while(|first| first.series.machine != trend.series.machine);
+            let earlier = machines.iter().take_while(|first| first.machine != trend.machine);
             remarks.push(format!("machine {}", earlier.count() + 1));
         }
-        Title::new(&trend.series.cell, &remarks)
+        Title::new(&trend.cell, &remarks)
     };
     trends.iter().zip(&settings).map(title).collect()
 }
 
 /// Describes the machines in the order of their numbers. Machines with the same name are followed
 /// by the facts in which they differ.
-pub(super) fn machines(trends: &[Trend]) -> Vec<String> {
+pub(super) fn machines(trends: &[Series]) -> Vec<String> {
     let machines = first_of_each_machine(trends);
-    let describe = |machine: &&Trend| {
-        let name = &machine.series.machine_name;
+    let describe = |machine: &&Series| {
+        let name = &machine.machine_name;
         let mut facts = BTreeSet::new();
-        for other in machines.iter().filter(|other| other.series.machine_name == *name) {
+        for other in machines.iter().filter(|other| other.machine_name == *name) {
             for (key, value, _) in differences(&machine.machine_facts, &other.machine_facts) {
                 facts.insert(format!("{key}={value}"));
             }
@@ -84,22 +83,20 @@ fn with_remarks(name: &str, remarks: &[String]) -> String {
     if remarks.is_empty() { name.to_owned() } else { format!("{name} ({})", remarks.join(", ")) }
 }
 
-fn first_of_each_machine(trends: &[Trend]) -> Vec<&Trend> {
+fn first_of_each_machine(trends: &[Series]) -> Vec<&Series> {
     let mut seen = BTreeSet::new();
-    trends.iter().filter(|trend| seen.insert(trend.series.machine.as_str())).collect()
+    trends.iter().filter(|trend| seen.insert(trend.machine.as_str())).collect()
 }
 
 /// Returns whether two series have the same machine and cell name, but different settings.
-fn are_namesakes(one: &Trend, other: &Trend) -> bool {
-    let (one, other) = (&one.series, &other.series);
+fn are_namesakes(one: &Series, other: &Series) -> bool {
     one.machine == other.machine && one.cell == other.cell && one.settings != other.settings
 }
 
 /// Returns the start time of the first run of the cell (combination of a workload's settings) that
-/// `trend` belongs to.
-fn first_start<'a>(trend: &Trend, trends: &'a [Trend]) -> &'a str {
-    let own = &trend.series;
-    let of_cell = trends.iter().map(|other| &other.series).filter(|other| {
+/// `own` belongs to.
+fn first_start<'a>(own: &Series, trends: &'a [Series]) -> &'a str {
+    let of_cell = trends.iter().filter(|other| {
         other.machine == own.machine && other.cell == own.cell && other.settings == own.settings
     });
     let starts = of_cell.filter_map(|series| Some(series.points.first()?.started_at.as_str()));
@@ -108,11 +105,11 @@ fn first_start<'a>(trend: &Trend, trends: &'a [Trend]) -> &'a str {
 
 /// Returns the keys of the settings in which the series differ. A key maps to `true` if a title
 /// must also mention its absence, because nothing else distinguishes two series of the same name.
-fn differing_keys(trends: &[Trend]) -> BTreeMap<&str, bool> {
+fn differing_keys(trends: &[Series]) -> BTreeMap<&str, bool> {
     let mut first_values = BTreeMap::new();
     let mut keys = BTreeMap::new();
     for trend in trends {
-        for key in trend.settings.keys().map(String::as_str) {
+        for key in trend.workload_settings.keys().map(String::as_str) {
             let Some(value) = value(trend, key) else { continue };
             if *first_values.entry(key).or_insert(value) != value {
                 keys.insert(key, false);
@@ -122,12 +119,15 @@ fn differing_keys(trends: &[Trend]) -> BTreeMap<&str, bool> {
     let named: Vec<Vec<String>> = trends.iter().map(|trend| named_settings(trend, &keys)).collect();
     for (trend, settings) in trends.iter().zip(&named) {
         for (other, other_settings) in trends.iter().zip(&named) {
-            let is_same_metric = trend.series.figure == other.series.figure;
+            let is_same_metric = trend.figure == other.figure;
             if !is_same_metric || !are_namesakes(trend, other) || settings != other_settings {
                 continue;
             }
-            let own = trend.settings.keys().filter(|key| !other.settings.contains_key(*key));
-            if !other.settings.is_empty() && own.clone().count() <= ONE_SIDED_KEYS_MAX {
+            let own = trend
+                .workload_settings
+                .keys()
+                .filter(|key| !other.workload_settings.contains_key(*key));
+            if !other.workload_settings.is_empty() && own.clone().count() <= ONE_SIDED_KEYS_MAX {
                 keys.extend(own.map(|key| (key.as_str(), true)));
             }
         }
@@ -135,15 +135,15 @@ fn differing_keys(trends: &[Trend]) -> BTreeMap<&str, bool> {
     keys
 }
 
-fn named_settings(trend: &Trend, keys: &BTreeMap<&str, bool>) -> Vec<String> {
+fn named_settings(trend: &Series, keys: &BTreeMap<&str, bool>) -> Vec<String> {
     let name = |(key, is_absence_named): (&&str, &bool)| {
         let shown = key.strip_prefix("matrix.").unwrap_or(key);
         match value(trend, key) {
             Some("") => Some(format!("{shown}=\"\"")),
             Some(value) => Some(format!("{shown}={value}")),
             None => (*is_absence_named
-                && !trend.settings.is_empty()
-                && !trend.settings.contains_key(*key))
+                && !trend.workload_settings.is_empty()
+                && !trend.workload_settings.contains_key(*key))
             .then(|| format!("no {shown}")),
         }
     };
@@ -152,8 +152,8 @@ fn named_settings(trend: &Trend, keys: &BTreeMap<&str, bool>) -> Vec<String> {
 
 /// Returns the value of the setting `key` for the title of `trend`, or `None` if the series lacks
 /// it or its cell's name, with which the title begins, already shows it.
-fn value<'a>(trend: &'a Trend, key: &str) -> Option<&'a str> {
-    let (cell, value) = (&trend.series.cell, trend.settings.get(key)?);
+fn value<'a>(trend: &'a Series, key: &str) -> Option<&'a str> {
+    let (cell, value) = (&trend.cell, trend.workload_settings.get(key)?);
     let factor = key.strip_prefix("matrix.");
     match factor.unwrap_or(key) {
         "acks" | "durability" => None,

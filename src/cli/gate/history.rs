@@ -62,7 +62,7 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     let mut run = input.run(&commit.name, &common.allow)?;
     run.accepted = *accept;
     let mut history =
-        HistoryFile::open(folder, &run.entry.workload).map_err(|error| Failure::usage(&error))?;
+        HistoryFile::open(folder, &run.workload).map_err(|error| Failure::usage(&error))?;
     let earlier = history
         .runs_before(&mut run, |earlier, run| commit::descendant(earlier, run, &common.allow));
     history.complaints.iter().for_each(|complaint| say(&format!("ackmark: {complaint}")));

@@ -18,12 +18,11 @@ use crate::analysis::statistics::bootstrap::Estimate;
 use crate::runtime::measure::histogram::Percentile;
 
 use super::baseline::{Rules, Sample, WINDOW};
-use super::entry::{EntryCell, Figure};
+use super::entry::{Entry, EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
 use super::matching::Matcher;
 use super::mismatch::Mismatch;
 use super::model::MetricKind;
-use super::run::Run;
 use super::{environment, text};
 
 /// The number of repeats that is assumed for history lines that do not record theirs.
@@ -144,15 +143,15 @@ struct GatedMetric {
 
 /// The earlier runs of one cell (combination of a workload's settings), oldest first, each with
 /// that cell's metrics.
-type Earlier<'a> = [(&'a Run, &'a EntryCell)];
+type Earlier<'a> = [(&'a Entry, &'a EntryCell)];
 
 /// Judges `run` against `history`, which must be sorted by time and must not contain `run`.
-pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgement {
+pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Judgement {
     let matcher = Matcher::new(history, run, options.allow);
     let comparable = matcher.comparable();
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     notes.extend(run.rerun_note());
-    for cell in &run.entry.cells {
+    for cell in &run.cells {
         let earlier: Vec<_> =
             comparable.iter().filter_map(|run| Some((*run, matcher.twin(run, cell)?))).collect();
         let Some(&(latest_run, latest)) = earlier.last() else {
@@ -190,7 +189,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         notes.extend(reason.filter(|reason| !notes.contains(reason)));
     }
     if let Some(latest) = comparable.last() {
-        let missing = latest.entry.cells.iter().filter(|cell| matcher.misses(latest, cell));
+        let missing = latest.cells.iter().filter(|cell| matcher.misses(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
         // Normally only a change of environment since the previous run is noted. A regression may
@@ -199,10 +198,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         let from = comparable.len().saturating_sub(if has_failed { WINDOW } else { 1 });
         let recent: Vec<_> = comparable[from..].iter().copied().chain([run]).collect();
         notes.extend(environment::changes(&recent).into_iter().map(|(at, what)| {
-            format!(
-                "change of environment: {what}, on {}",
-                text::date(&recent[at].entry.started_at)
-            )
+            format!("change of environment: {what}, on {}", text::date(&recent[at].started_at))
         }));
     }
     let metrics = |cell: &EntryCell| {
@@ -220,7 +216,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     Judgement {
         decision,
         limits: options.limits,
-        workload: run.entry.workload.clone(),
+        workload: run.workload.clone(),
         runs: comparable.len(),
         figures,
         notes,
@@ -231,7 +227,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
 
 /// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and
 /// the costs of outages. For a cell of single values, `run` names them.
-fn gated(run: &Run, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
+fn gated(run: &Entry, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
     if let Some(names) = run.single_values.get(&cell.name) {
         let single = |figure: &Figure| GatedMetric {
             name: figure.name.clone(),
@@ -268,7 +264,7 @@ fn gated(run: &Run, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric>
 }
 
 fn row(
-    (run, cell): (&Run, &EntryCell),
+    (run, cell): (&Entry, &EntryCell),
     gated: &GatedMetric,
     earlier: &Earlier<'_>,
     metrics: usize,
@@ -343,7 +339,7 @@ fn replay<'a>(
     level: &mut MetricGate<'a>,
     name: &str,
     earlier: &Earlier<'a>,
-) -> Option<(&'a Run, &'a EntryCell)> {
+) -> Option<(&'a Entry, &'a EntryCell)> {
     let (mut baseline_run, mut has_failed) = (None, false);
     for &(run, cell) in earlier {
         let Some(figure) = cell.figure(name) else { continue };
@@ -379,7 +375,7 @@ fn sign(figure: &Figure) -> f64 {
     if figure.bigger_is_better { -1.0 } else { 1.0 }
 }
 
-fn sample<'a>(run: &'a Run, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
+fn sample<'a>(run: &'a Entry, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
     let freedom = (run.repeats.unwrap_or(ASSUMED_REPEATS).max(2) - 1) as f64;
     let error = figure.interval.map(|(_, high)| {
         let (_, quantile) = Estimate { log: 0.0, standard_error: 1.0, freedom }.interval();
@@ -390,7 +386,7 @@ fn sample<'a>(run: &'a Run, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
         cost: sign(figure) * figure.value.max(1e-3).ln(),
         error: error.filter(|error| error.is_finite()),
         steal_percent: run.steal_percent(&cell.name),
-        commit: &run.entry.commit,
+        commit: &run.commit,
     }
 }
 

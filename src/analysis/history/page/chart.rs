@@ -76,8 +76,8 @@ enum Scale {
 /// which may be empty. `axis` holds the positions (slots) of the history's shared time axis that
 /// the chart shows.
 pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> String {
-    let first = &overview.trends[metric[0]].series;
-    let points = metric.iter().flat_map(|&series| &overview.trends[series].series.points);
+    let first = &overview.trends[metric[0]];
+    let points = metric.iter().flat_map(|&series| &overview.trends[series].points);
     let scale = Scale::of(&points.map(|point| point.value).collect::<Vec<_>>());
     let is_dense = axis.len() > SPARSE_RUNS_MAX;
     let curve = |(rank, &series): (usize, &usize)| {
@@ -114,7 +114,7 @@ pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) 
 /// Returns the name of a series within its chart: its durability mode or, if it has none, the name
 /// of its cell (combination of settings).
 pub(super) fn name<'a>(overview: &Overview<'a>, series: usize) -> &'a str {
-    let cell = overview.trends[series].series.cell.as_str();
+    let cell = overview.trends[series].cell.as_str();
     overview.titles[series].mode.map_or(cell, |mode| MODES[mode])
 }
 
@@ -130,7 +130,7 @@ fn curve<'a>(
     let stroke = |first: usize, last: usize, (from, to): (f64, f64)| {
         [Some((xs[first], scale.height(from))), Some((xs[last], scale.height(to))), None]
     };
-    let points = || trend.series.points.iter().enumerate();
+    let points = || trend.points.iter().enumerate();
     let dots = points().map(|(index, point)| {
         let is_rerun = trend.reruns.contains(&index);
         let remark = if is_rerun { "\nrerun of an older commit" } else { "" };
@@ -139,7 +139,7 @@ fn curve<'a>(
             y: percent(1.0 - scale.height(point.value)),
             hover: format!(
                 "{name}: {}\n{}\n{}{remark}",
-                text::value(&trend.series, point.value),
+                text::value(&trend, point.value),
                 text::commit(&point.commit),
                 point.started_at
             ),

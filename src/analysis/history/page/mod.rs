@@ -11,25 +11,18 @@ use crate::analysis::report::words::capitalised;
 use super::events::{Event, Overview};
 use super::series::Series;
 use super::text;
-use super::trend::Trend;
 
 /// The number of latest runs in the table below a chart. `--export csv` has all runs.
 const TABLE_RUNS_MAX: usize = 20;
 
-/// Renders `series` as a self-contained HTML report.
-pub fn render(workload: &str, series: &[Series]) -> String {
-    let trends: Vec<Trend> = series.iter().cloned().map(Trend::from).collect();
-    render_trends(workload, &trends)
-}
-
-/// Renders the report as [`render`] does, including drifts and changes of environment.
-pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
+/// Renders `trends` as a self-contained HTML report.
+pub(crate) fn render(workload: &str, trends: &[Series]) -> String {
     let overview = Overview::of(trends);
     let mut blocks = vec![Block::Headline(capitalised(&text::headline(&overview)))];
     blocks.extend(overview.newest_first().map(|(number, event)| line(&overview, number, event)));
     blocks.extend([Block::Note(text::scope(trends).join("\n")), legend()]);
 
-    let drawn = (0..trends.len()).filter(|&series| !trends[series].series.points.is_empty());
+    let drawn = (0..trends.len()).filter(|&series| !trends[series].points.is_empty());
     let mut cells = grouped(drawn, |series| &overview.titles[series].without_mode);
     // Cells that are no longer measured come last.
     cells.sort_by_key(|cell| {
@@ -84,7 +77,7 @@ fn section(overview: &Overview<'_>, number: usize, cell: &[usize]) -> Section {
         let chart = chart::render(overview, &metric, &axis);
         Block::group(vec![Block::Html(chart), latest_runs(overview, &metric)])
     };
-    let metrics = grouped(cell.iter().copied(), |series| &overview.trends[series].series.figure);
+    let metrics = grouped(cell.iter().copied(), |series| &overview.trends[series].figure);
     Section {
         title: overview.titles[cell[0]].without_mode.clone(),
         id: format!("cell-{number}"),
@@ -101,7 +94,7 @@ fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
     for slot in slots(overview, metric).iter().rev().take(TABLE_RUNS_MAX) {
         let point_of = |series: usize| {
             let index = overview.timeline.slots_of[series].binary_search(slot).ok()?;
-            Some(&overview.trends[series].series.points[index])
+            Some(&overview.trends[series].points[index])
         };
         let Some(run) = metric.iter().find_map(|&series| point_of(series)) else { continue };
         let is_rerun = metric.iter().any(|&series| {
@@ -111,7 +104,7 @@ fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
         let remark = if is_rerun { " (rerun)" } else { "" };
         let mut row = vec![Some(format!("{}{remark}", text::commit(&run.commit)))];
         row.extend(metric.iter().map(|&series| {
-            point_of(series).map(|point| text::value(&overview.trends[series].series, point.value))
+            point_of(series).map(|point| text::value(&overview.trends[series], point.value))
         }));
         row.extend([Some(run.started_at.clone()), Some(run.version.clone())]);
         table.push(row);

@@ -8,7 +8,7 @@ use rand_distr::{Distribution, StandardNormal, StudentT};
 use super::model::rules;
 use crate::analysis::compare::gate::Decision;
 use crate::analysis::history::baseline::Sample;
-use crate::analysis::history::changes::analyse;
+use crate::analysis::history::changes::find;
 use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::model::MetricKind;
 
@@ -158,7 +158,7 @@ fn each_kind_of_history_gets_exactly_its_steps() {
             let (levels, steps) = shape.draw(&mut random);
             let runs = levels.iter().zip(noise.draw(&mut random));
             let values: Vec<_> = runs.map(|(level, noise)| 1e6 * level * noise.exp()).collect();
-            let found = analyse(&values, 0.03);
+            let found = find(&values, 0.03);
             let positions = found.steps.iter().map(|(change, _)| change.at);
             found.steps.len() == steps.len()
                 && positions.zip(steps).all(|(found, at)| found.abs_diff(at) <= TOLERANCE)
@@ -179,7 +179,7 @@ fn the_range_of_a_faint_step_contains_its_position() {
         let mut noise = noise(0.05, 0.0, &mut random);
         let value = |run: usize| noise().exp() * if run < 60 { 1.0 } else { 1.1 };
         if let [(_, (earliest, latest))] =
-            analyse(&(0..RUNS).map(value).collect::<Vec<_>>(), 0.03).steps[..]
+            find(&(0..RUNS).map(value).collect::<Vec<_>>(), 0.03).steps[..]
         {
             covered += usize::from((earliest..=latest).contains(&60));
             wide += usize::from(earliest < latest);
@@ -195,7 +195,7 @@ fn a_step_from_quiet_wandering_into_noise_is_found() {
         let mut logs = Noise::Normal(0.01, 0.8).draw(&mut random);
         let noisy = Noise::Normal(0.2, 0.0).draw(&mut random);
         logs.extend(noisy[..30].iter().map(|log| log + 1.8_f64.ln()));
-        let found = analyse(&logs.into_iter().map(f64::exp).collect::<Vec<_>>(), 0.03);
+        let found = find(&logs.into_iter().map(f64::exp).collect::<Vec<_>>(), 0.03);
         found.steps.iter().any(|(change, _)| change.at.abs_diff(RUNS) <= TOLERANCE)
     };
     let found = (0..HISTORIES).filter(is_found).count();
@@ -207,7 +207,7 @@ fn an_episode_is_found_in_a_long_history() {
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let mut noise = noise(0.03, 0.0, &mut random);
     let value = |run| noise().exp() * if (1_201..1_208).contains(&run) { 2.0 } else { 1.0 };
-    let found = analyse(&(0..2_000).map(value).collect::<Vec<_>>(), 0.03);
+    let found = find(&(0..2_000).map(value).collect::<Vec<_>>(), 0.03);
     assert_eq!(found.steps.iter().map(|(change, _)| change.at).collect::<Vec<_>>(), [1_201, 1_208]);
 }
 

@@ -1,8 +1,9 @@
 //! Tests when a step is attributed to a new kernel, and when to the commits.
 
 use super::mismatch::{described, move_to_machine};
-use crate::analysis::history::run::Run;
-use crate::analysis::history::{text, trend};
+use super::series_of;
+use crate::analysis::history::entry::Entry;
+use crate::analysis::history::text;
 
 /// Describes the changes of two machines that take turns. The first gets a new kernel and becomes
 /// twice as slow at run 14. The second keeps its kernel, and changes by `factor` at the run `at`.
@@ -17,8 +18,8 @@ fn changes(factor: f64, at: usize) -> String {
         run.machine_facts.insert("kernel.release".to_owned(), kernel.to_owned());
         run
     };
-    let runs: Vec<Run> = (0..30).map(run).collect();
-    text::render_trends("nightly", &trend::of(&runs, 0.03))
+    let runs: Vec<Entry> = (0..30).map(run).collect();
+    text::render("nightly", &series_of(&runs))
 }
 
 #[test]

@@ -2,9 +2,9 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution, StandardNormal};
 
-use super::entry;
-use crate::analysis::history::changes::{RUNS_MIN, find, median};
-use crate::analysis::history::{page, series, text};
+use super::{entry, series_of};
+use crate::analysis::history::changes::{Change, RUNS_MIN, find, median};
+use crate::analysis::history::{page, text};
 
 const NOISE: f64 = 0.08;
 
@@ -23,7 +23,11 @@ fn runs(levels: &[(usize, f64)], random: &mut ChaCha8Rng) -> Vec<f64> {
 }
 
 fn points(values: &[f64]) -> Vec<usize> {
-    find(values, 0.03, 1).iter().map(|change| change.at).collect()
+    changes_in(values).iter().map(|change| change.at).collect()
+}
+
+fn changes_in(values: &[f64]) -> Vec<Change> {
+    find(values, 0.03).steps.into_iter().map(|(change, _)| change).collect()
 }
 
 #[test]
@@ -41,7 +45,7 @@ fn a_step_is_found_where_it_is() {
     let found = (0..trials)
         .filter(|_| {
             let values = runs(&[(25, 100.0), (10, 125.0)], &mut random);
-            let changes = find(&values, 0.03, 1);
+            let changes = changes_in(&values);
             changes.len() == 1
                 && changes[0].at.abs_diff(25) <= 3
                 && (1.1..1.45).contains(&changes[0].ratio())
@@ -86,7 +90,7 @@ fn a_recent_step_that_is_smaller_than_the_spikes_is_worse_and_a_burst_of_spikes_
             100.0 * f64::exp(noise / 1.5) * if run < 120 { spike } else { last }
         };
         let values: Vec<f64> = (0..128).map(value).collect();
-        find(&values, 0.03, 1).iter().map(|change| change.ratio()).collect()
+        changes_in(&values).iter().map(|change| change.ratio()).collect()
     };
     for last in [2.0, 2.2, 5.0] {
         let found = ratios(last);
@@ -108,7 +112,7 @@ fn a_change_too_small_to_matter_and_a_series_too_short_are_left_out() {
 fn the_same_seed_finds_the_same() {
     let mut random = ChaCha8Rng::seed_from_u64(4);
     let values = runs(&[(20, 100.0), (8, 112.0)], &mut random);
-    assert_eq!(find(&values, 0.03, 9), find(&values, 0.03, 9));
+    assert_eq!(changes_in(&values), changes_in(&values));
 }
 
 #[test]
@@ -121,7 +125,7 @@ fn medians_are_in_the_middle() {
 fn a_history_is_told_as_series_with_what_changed() {
     let level = |run: usize| if run < 14 { 100.0 } else { 150.0 } + (run % 3) as f64;
     let entries: Vec<_> = (0..20).map(|run| entry(run, level(run))).collect();
-    let series = series::of(&entries, 0.03, 1);
+    let series = series_of(&entries);
     let names: Vec<&str> = series.iter().map(|series| series.figure.as_str()).collect();
     assert_eq!(names, ["acknowledged p50", "acknowledged p99", "rate"]);
     let step = &series[0].steps[0];
@@ -148,7 +152,7 @@ fn another_machine_or_setting_is_another_series() {
     other.machine = "000000000000000f".to_owned();
     let mut changed = entry(2, 100.0);
     changed.cells[0].settings = "000000000000000e".to_owned();
-    let series = series::of(&[entry(0, 100.0), other, changed], 0.03, 1);
+    let series = series_of(&[entry(0, 100.0), other, changed]);
     assert_eq!(series.len(), 3 * 3);
     assert!(series.iter().all(|series| series.points.len() == 1 && !series.is_long_enough()));
 }

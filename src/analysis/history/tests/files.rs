@@ -3,9 +3,9 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::entry;
+use super::{append, entry};
 use crate::analysis::history::entry::{Entry, EntryError};
-use crate::analysis::history::file::{append, load, path, workloads};
+use crate::analysis::history::file::{load, path, workloads};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::{RunResult, Status};
 

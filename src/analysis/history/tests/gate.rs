@@ -8,10 +8,10 @@ use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regress
 use crate::analysis::compare::gate::Limits;
 use crate::analysis::compare::summary::Detail::{EveryMetric, FailedMetrics};
 use crate::analysis::history::baseline::{Rules, Sample};
+use crate::analysis::history::entry::Entry;
 use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
 use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::model::MetricKind;
-use crate::analysis::history::run::Run;
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 fn options() -> Options<'static> {
@@ -20,22 +20,22 @@ fn options() -> Options<'static> {
     Options { limits, same_within: 0.03, percentiles: JUDGED, allow: &[], gates: 1 }
 }
 
-pub(super) fn judged(history: &[Run], run: &Run) -> Judgement {
+pub(super) fn judged(history: &[Entry], run: &Entry) -> Judgement {
     judge(history, run, &options())
 }
 
-pub(super) fn run(index: usize, p50_us: f64) -> Run {
+pub(super) fn run(index: usize, p50_us: f64) -> Entry {
     let mut entry = entry(index, p50_us);
     entry.cells[0].figures.iter_mut().for_each(|figure| figure.interval = None);
-    entry.into()
+    entry
 }
 
-pub(super) fn steady(runs: usize) -> Vec<Run> {
+pub(super) fn steady(runs: usize) -> Vec<Entry> {
     (0..runs).map(|index| run(index, 100.0 + (index % 3) as f64)).collect()
 }
 
 /// Judges and records one run for each p50 in `levels`, in order, and returns the decisions.
-pub(super) fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
+pub(super) fn jobs(history: &mut Vec<Entry>, levels: &[f64]) -> Vec<Decision> {
     let judge = |level: &f64| {
         let run = run(history.len(), *level);
         job(history, run)
@@ -44,7 +44,7 @@ pub(super) fn jobs(history: &mut Vec<Run>, levels: &[f64]) -> Vec<Decision> {
 }
 
 /// Judges `run` against `history`, and then records it.
-pub(super) fn job(history: &mut Vec<Run>, run: Run) -> Decision {
+pub(super) fn job(history: &mut Vec<Entry>, run: Entry) -> Decision {
     let Outcome::Judged(decision) = judged(history, &run).decision else {
         panic!("run {} was not judged", history.len())
     };
@@ -64,7 +64,7 @@ fn a_regression_fails_until_it_is_fixed() {
 fn an_accepted_regression_is_the_new_level() {
     let mut history = steady(10);
     jobs(&mut history, &[150.0, 151.0]);
-    let accepted = Run { accepted: true, ..run(12, 150.0) };
+    let accepted = Entry { accepted: true, ..run(12, 150.0) };
     assert_eq!(judged(&history, &accepted).decision, Outcome::Accepted);
     history.push(accepted);
     assert_eq!(jobs(&mut history, &[151.0, 200.0, 150.0]), [Pass, Regression, Pass]);
@@ -90,14 +90,14 @@ fn a_change_within_the_noise_of_the_history_is_inconclusive() {
 fn a_missing_cell_or_figure_is_named_and_prevents_a_pass() {
     let mut history = steady(10);
     let mut without_p99 = run(10, 100.0);
-    without_p99.entry.cells[0].figures.remove(1);
+    without_p99.cells[0].figures.remove(1);
     let judgement = judged(&history, &without_p99);
     assert_eq!(judgement.decision, Outcome::Judged(Inconclusive));
     assert_eq!(judgement.figures[1].judged.decision, Decision::NotJudged);
 
-    let mut cell = history[9].entry.cells[0].clone();
+    let mut cell = history[9].cells[0].clone();
     cell.name = "second".to_owned();
-    history[9].entry.cells.push(cell);
+    history[9].cells.push(cell);
     let text = judged(&history, &run(10, 100.0)).text(EveryMetric);
     assert!(text.contains("not judged   second") && text.contains("INCONCLUSIVE"), "{text}");
 }
@@ -105,8 +105,8 @@ fn a_missing_cell_or_figure_is_named_and_prevents_a_pass() {
 #[test]
 fn another_machine_or_setting_is_not_compared() {
     let (mut elsewhere, mut changed) = (run(10, 200.0), run(10, 200.0));
-    elsewhere.entry.machine = "other".to_owned();
-    changed.entry.cells[0].settings = "other".to_owned();
+    elsewhere.machine = "other".to_owned();
+    changed.cells[0].settings = "other".to_owned();
     for run in [elsewhere, changed] {
         assert_eq!(judged(&steady(10), &run).decision, Outcome::NotCompared);
     }
@@ -145,7 +145,7 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
 fn an_accepted_run_is_the_level_also_if_it_is_better_or_within_the_limit() {
     for (accepted, next, fails) in [(50.0, 100.0, true), (109.0, 117.0, false)] {
         let mut history = steady(30);
-        history.push(Run { accepted: true, ..run(30, accepted) });
+        history.push(Entry { accepted: true, ..run(30, accepted) });
         assert_eq!(jobs(&mut history, &[next]) == [Regression], fails, "{accepted}");
     }
 }
@@ -157,7 +157,7 @@ fn a_creep_fails_until_it_is_fixed_or_accepted() {
     let text = judged(&history, &run(90, 140.0)).text(EveryMetric);
     assert!(text.contains("101 us -> 140 us") && text.contains("worsened gradually"), "{text}");
     assert_eq!(jobs(&mut history.clone(), &[101.0]), [Pass]);
-    history.push(Run { accepted: true, ..run(90, 140.0) });
+    history.push(Entry { accepted: true, ..run(90, 140.0) });
     assert!(!jobs(&mut history, &[140.0; 12]).contains(&Regression));
 }
 
@@ -188,8 +188,8 @@ fn a_run_is_judged_across_a_kernel_update_which_is_named() {
     let mut history = steady(10);
     history.extend([run(10, 200.0), run(11, 200.0)]);
     for (at, run) in history.iter_mut().enumerate() {
-        run.entry.machine = if at < 10 { "6.1" } else { "6.2" }.to_owned();
-        run.machine_facts.insert("kernel.release".to_owned(), run.entry.machine.clone());
+        run.machine = if at < 10 { "6.1" } else { "6.2" }.to_owned();
+        run.machine_facts.insert("kernel.release".to_owned(), run.machine.clone());
     }
     for at in [10, 11] {
         let text = judged(&history[..at], &history[at]).text(EveryMetric);
@@ -202,7 +202,7 @@ fn a_run_is_judged_across_a_kernel_update_which_is_named() {
 fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
     let with_p99 = |at: usize, factor: f64| {
         let mut run = run(at, 100.0);
-        run.entry.cells[0].figures[1].value *= factor;
+        run.cells[0].figures[1].value *= factor;
         run
     };
     let history: Vec<_> = (0..21).map(|at| with_p99(at, [1.4, 0.7, 1.0][at % 3])).collect();
@@ -235,10 +235,10 @@ fn the_gates_of_one_job_share_its_false_alarms() {
 fn the_text_has_the_result_and_the_failed_metrics_first_and_one_line_for_the_undecided() {
     let with_p99 = |at: usize, p50_us: f64, p99_us: f64| {
         let mut run = run(at, p50_us);
-        run.entry.cells[0].figures[1].value = 1e3 * p99_us;
+        run.cells[0].figures[1].value = 1e3 * p99_us;
         run
     };
-    let history: Vec<Run> =
+    let history: Vec<Entry> =
         (0..21).map(|at| with_p99(at, 100.0, [560.0, 280.0, 400.0][at % 3])).collect();
     let text = judged(&history, &with_p99(21, 150.0, 560.0)).text(FailedMetrics);
     let expected = [
@@ -265,7 +265,7 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
         let plain: Vec<_> = (0..accepted_at + 30)
             .map(|at| {
                 let mut run = run(at, p50_us(at) * if at > accepted_at { 1.4 } else { 1.0 });
-                run.entry.cells[0].figures[1].value = if at < accepted_at { 1e6 } else { 3e6 };
+                run.cells[0].figures[1].value = if at < accepted_at { 1e6 } else { 3e6 };
                 run
             })
             .collect();
@@ -274,7 +274,7 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
         let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text(EveryMetric);
         let moved: Vec<_> = text.lines().filter(|line| line.starts_with("new baseline")).collect();
         assert!(moved.len() == 1 && moved[0].ends_with("p99"), "{text}");
-        let later = |runs: &[Run], figure: usize| {
+        let later = |runs: &[Entry], figure: usize| {
             let decision =
                 |at: usize| judged(&runs[..at], &runs[at]).figures[figure].judged.decision;
             (accepted_at + 1..runs.len()).map(decision).collect::<Vec<_>>()
@@ -293,7 +293,7 @@ fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caug
             .iter()
             .map(|level| {
                 let mut run = run(history.len(), *level);
-                run.entry.cells[0].method = Some(method.into());
+                run.cells[0].method = Some(method.into());
                 let decision = judged(&history, &run).decision;
                 history.push(run);
                 decision == Outcome::Judged(Regression)
@@ -319,11 +319,11 @@ fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caug
 #[test]
 fn a_corrected_client_begins_a_new_level_only_if_its_load_changed() {
     let window = |count: &str| [("load.in_flight_max".to_owned(), count.to_owned())].into();
-    let of_release = |run: Run, count, mark: &str| {
+    let of_release = |run: Entry, count, mark: &str| {
         let reread_settings = Some(vec!["in_flight_max".to_owned()]);
-        let mut run = Run { workload_settings: window(count), reread_settings, ..run };
-        run.entry.cells[0].settings = String::from(count);
-        run.entry.cells[0].method = Some(format!("segments, client any{mark}").into());
+        let mut run = Entry { workload_settings: window(count), reread_settings, ..run };
+        run.cells[0].settings = String::from(count);
+        run.cells[0].method = Some(format!("segments, client any{mark}").into());
         run
     };
     let history: Vec<_> = steady(10).into_iter().map(|run| of_release(run, "5", "")).collect();
@@ -349,12 +349,12 @@ fn a_file_that_an_upgrade_reads_differently_keeps_its_history() {
     history.iter_mut().for_each(|run| run.workload_settings = settings("16384", "100"));
     for (rate, expected) in [("100", Outcome::Judged(Inconclusive)), ("200", Outcome::NotCompared)]
     {
-        let mut run = Run {
+        let mut run = Entry {
             workload_settings: settings("1000000", rate),
             reread_settings: Some(vec!["batch_bytes".to_owned()]),
             ..run(10, 180.0)
         };
-        run.entry.cells[0].settings = "another".to_owned();
+        run.cells[0].settings = "another".to_owned();
         assert_eq!(judged(&history, &run).decision, expected);
     }
 }

@@ -3,9 +3,10 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::append;
 use crate::analysis::compare::comparable::obstacles;
 use crate::analysis::history::entry::Entry;
-use crate::analysis::history::file::{append, append_with_machine, load, path};
+use crate::analysis::history::file::{load, path};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
 
@@ -50,8 +51,8 @@ fn a_history_of_a_release_goes_on_after_reboots_and_other_machines_stay_apart() 
         let entry = Entry::new(result, "commit").unwrap();
         assert!(match has_facts {
             true =>
-                append_with_machine(folder.path(), &entry, &result.environment.to_json()).unwrap(),
-            false => append(folder.path(), &entry).unwrap(),
+                append(folder.path(), &entry).unwrap(),
+            false => append(folder.path(), &Entry { machine_facts: Default::default(), . }).unwrap(),
         });
     }
     let entries = load(&file).unwrap().entries;

@@ -7,58 +7,57 @@ use crate::analysis::compare::comparable::Kind;
 use crate::analysis::compare::gate::Decision::{Pass, Regression};
 use crate::analysis::compare::gate::Limits;
 use crate::analysis::compare::summary::Detail;
-use crate::analysis::history::entry::EntryCell;
+use crate::analysis::history::entry::{Entry, EntryCell};
 use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
 use crate::analysis::history::names;
-use crate::analysis::history::run::Run;
 use crate::runtime::measure::histogram::PERCENTILES;
 
-pub(super) fn allowing(history: &[Run], run: &Run, allow: &[Kind]) -> Judgement {
+pub(super) fn allowing(history: &[Entry], run: &Entry, allow: &[Kind]) -> Judgement {
     let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
     let percentiles = &[&PERCENTILES[0]];
     judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow, gates: 1 })
 }
 
 /// Returns a run that has recorded its settings, its machine and its cluster.
-pub(super) fn described(index: usize, p50_us: f64) -> Run {
+pub(super) fn described(index: usize, p50_us: f64) -> Entry {
     let mut run = run(index, p50_us);
-    run.entry.commit = format!("c{index}");
+    run.commit = format!("c{index}");
     run.workload_settings.insert("load.linger".to_owned(), "0s".to_owned());
     run.machine_facts.insert("cpu.model".to_owned(), "A".to_owned());
     run.cluster = serde_json::from_value(json!({"bootstrap": "localhost:1"})).unwrap();
     run
 }
 
-pub(super) fn set(run: &mut Run, key: &str, value: &str) {
+pub(super) fn set(run: &mut Entry, key: &str, value: &str) {
     run.workload_settings.insert(key.to_owned(), value.to_owned());
-    run.entry.cells.iter_mut().for_each(|cell| cell.settings.push_str(value));
+    run.cells.iter_mut().for_each(|cell| cell.settings.push_str(value));
 }
 
-pub(super) fn move_to_machine(run: &mut Run, model: &str) {
+pub(super) fn move_to_machine(run: &mut Entry, model: &str) {
     run.machine_facts.insert("cpu.model".to_owned(), model.to_owned());
-    run.entry.machine.push_str(model);
+    run.machine.push_str(model);
 }
 
-pub(super) fn move_to_port(run: &mut Run, port: usize) {
+pub(super) fn move_to_port(run: &mut Entry, port: usize) {
     let bootstrap = format!("localhost:{port}");
     run.cluster = serde_json::from_value(json!({ "bootstrap": bootstrap })).unwrap();
-    run.entry.machine.push_str(&bootstrap);
+    run.machine.push_str(&bootstrap);
 }
 
-fn history() -> Vec<Run> {
+fn history() -> Vec<Entry> {
     (0..10).map(|index| described(index, 100.0)).collect()
 }
 
-type Edit = fn(&mut Run);
+type Edit = fn(&mut Entry);
 const LINGER: Edit = |run| set(run, "load.linger", "5ms");
 const PORT: Edit = |run| move_to_port(run, 2);
 const MACHINE: Edit = |run| move_to_machine(run, "B");
 const ADDED_KEY: Edit = |run| set(run, "load.of_a_later_release", "1");
-const VERSION: Edit = |run| run.entry.version = "0.2.0".to_owned();
+const VERSION: Edit = |run| run.version = "0.2.0".to_owned();
 const BUILD: Edit = |run| run.build_digest = Some("later".to_owned());
-const DIGEST: Edit = |run| run.entry.cells[0].settings.push('0');
+const DIGEST: Edit = |run| run.cells[0].settings.push('0');
 
-fn edited(edits: &[Edit]) -> Run {
+fn edited(edits: &[Edit]) -> Entry {
     let mut run = described(10, 800.0);
     edits.iter().for_each(|edit| edit(&mut run));
     run
@@ -149,7 +148,7 @@ fn a_setting_that_takes_its_default_passes_only_on_the_first_run_after_an_upgrad
 
 #[test]
 fn a_setting_that_the_user_adds_to_a_capacity_search_is_no_upgrade() {
-    let capacity: Edit = |run| run.entry.workload = "capacity".to_owned();
+    let capacity: Edit = |run| run.workload = "capacity".to_owned();
     let added: Edit = |run| set(run, "--end-to-end-p99", "20");
     let mut history = history();
     history.iter_mut().for_each(capacity);
@@ -164,7 +163,7 @@ fn a_setting_that_the_user_adds_to_a_capacity_search_is_no_upgrade() {
 
 #[test]
 fn cells_with_other_names_are_shown_but_no_allow_is_promised() {
-    let direct: Edit = |run| run.entry.cells[0].name = "acks=all direct".to_owned();
+    let direct: Edit = |run| run.cells[0].name = "acks=all direct".to_owned();
     let judgement = judged(&history(), &edited(&[direct, DIGEST]));
     let text = judgement.text(Detail::FailedMetrics);
     assert!(judgement.has_lost_baseline() && text.contains("and are acks=all direct"), "{text}");
@@ -173,7 +172,7 @@ fn cells_with_other_names_are_shown_but_no_allow_is_promised() {
 
 #[test]
 fn an_unrecorded_change_of_the_rate_is_named() {
-    let slower: Edit = |run| run.entry.cells[0].figures[3].value = 500.0;
+    let slower: Edit = |run| run.cells[0].figures[3].value = 500.0;
     let warning = judged(&history(), &edited(&[DIGEST, slower])).warning().unwrap();
     assert!(warning.contains("was 2000/s and is 500/s"), "{warning}");
 }
@@ -182,9 +181,9 @@ fn an_unrecorded_change_of_the_rate_is_named() {
 fn a_workload_that_gains_a_value_of_a_setting_keeps_the_baselines_of_its_cells() {
     for (p50_us, expected) in [(100.0, Pass), (800.0, Regression)] {
         let mut gained = described(10, p50_us);
-        let cell = gained.entry.cells.remove(0);
+        let cell = gained.cells.remove(0);
         let settings = "small".to_owned();
-        gained.entry.cells = vec![
+        gained.cells = vec![
             EntryCell { name: format!("{} 100B", cell.name), settings, ..cell.clone() },
             EntryCell { name: format!("{} 1KiB", cell.name), ..cell },
         ];
@@ -204,13 +203,13 @@ fn cells_that_once_ran_together_never_get_the_same_name() {
         let cell = |&(size, settings): &(&str, &str)| EntryCell {
             name: format!("acks=all fsync{size}"),
             settings: settings.to_owned(),
-            ..run.entry.cells[0].clone()
+            ..run.cells[0].clone()
         };
-        run.entry.cells = cells.iter().map(cell).collect();
+        run.cells = cells.iter().map(cell).collect();
         run
     };
     let both = with_cells(&[(" 100B", "small"), (" 1KiB", "large")]);
     let mut runs = [both, with_cells(&[("", "small")]), with_cells(&[("", "large")])];
     names::unify(&mut runs);
-    assert_ne!(runs[0].entry.cells[0].name, runs[0].entry.cells[1].name);
+    assert_ne!(runs[0].cells[0].name, runs[0].cells[1].name);
 }

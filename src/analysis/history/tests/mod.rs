@@ -16,7 +16,12 @@ mod steal;
 mod trends;
 mod upgrade;
 
+use std::path::Path;
+
 use crate::analysis::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
+use crate::analysis::history::file::{HistoryError, HistoryFile};
+use crate::analysis::history::series::{Joining, Series};
+use crate::analysis::history::trend;
 
 /// Builds the entry of a run with one cell, whose acknowledgement p50 is `p50_us` microseconds.
 fn entry(index: usize, p50_us: f64) -> Entry {
@@ -55,7 +60,18 @@ fn entry(index: usize, p50_us: f64) -> Entry {
                 },
             ],
         }],
+        ..Entry::default()
     }
+}
+
+/// Returns the series of `runs`, with the changes of at least 3 % in them.
+fn series_of(runs: &[Entry]) -> Vec<Series> {
+    trend::of(runs, 0.03, Joining::default())
+}
+
+/// Appends `run` to the history of its workload in `folder`.
+fn append(folder: &Path, run: &Entry) -> Result<bool, HistoryError> {
+    HistoryFile::open(folder, &run.workload)?.append(run.clone())
 }
 
 #[test]
@@ -65,7 +81,7 @@ fn a_change_of_method_is_no_regression_and_a_later_regression_is_found() {
         run.cells[0].method = (index >= 10).then(|| "segments, fallocate".into());
         run
     };
-    let series = super::series::of(&(0..30).map(run).collect::<Vec<_>>(), 0.03, 1);
+    let series = series_of(&(0..30).map(run).collect::<Vec<_>>());
     assert_eq!(series[0].points.len(), 30);
     assert_eq!(series[0].steps.iter().map(|step| step.at).collect::<Vec<_>>(), [20]);
     assert_eq!(series[0].method_changes.iter().map(|change| change.at).collect::<Vec<_>>(), [10]);

@@ -8,11 +8,10 @@ use super::gate::{job, jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{Inconclusive, Pass, Regression};
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::changes::{RUNS_MIN, median};
-use crate::analysis::history::entry::Figure;
+use crate::analysis::history::entry::{Entry, Figure};
 use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::model::MetricKind::{self, FewEvents, Median, Outage};
 use crate::analysis::history::model::{Variance, significance};
-use crate::analysis::history::run::Run;
 
 const HISTORIES: usize = 500;
 const RUNS: usize = 6;
@@ -286,10 +285,10 @@ fn a_large_slowdown_of_a_noisy_metric_keeps_failing() {
 }
 
 /// Returns a run with an outage metric named `cost`, whose repeats agree.
-fn with_outage(index: usize, cost: &str, value_ms: f64) -> Run {
+fn with_outage(index: usize, cost: &str, value_ms: f64) -> Entry {
     let mut run = run(index, 100.0);
     let value = 1e6 * value_ms;
-    run.entry.cells[0].figures.push(Figure {
+    run.cells[0].figures.push(Figure {
         name: format!("{cost} when two followers stop"),
         unit: "ns".to_owned(),
         bigger_is_better: false,
@@ -299,7 +298,7 @@ fn with_outage(index: usize, cost: &str, value_ms: f64) -> Run {
     run
 }
 
-fn steady_outages(runs: usize, cost: &str, value_ms: f64) -> Vec<Run> {
+fn steady_outages(runs: usize, cost: &str, value_ms: f64) -> Vec<Entry> {
     (0..runs).map(|index| with_outage(index, cost, value_ms)).collect()
 }
 
@@ -335,7 +334,7 @@ fn the_backoff_excuses_neither_two_steps_nor_a_slower_controller() {
 fn the_cost_of_a_single_outage_needs_a_larger_slowdown_than_a_median_cost() {
     let once = |index: usize, value_ms: f64| {
         let mut run = with_outage(index, "controller wait", value_ms);
-        run.entry.cells[0].figures.last_mut().unwrap().interval = None;
+        run.cells[0].figures.last_mut().unwrap().interval = None;
         run
     };
     let mut medians = steady_outages(1, "controller wait", 1.0);

@@ -1,14 +1,13 @@
 //! Tests the events, titles and charts of the HTML trend report.
 
-use super::entry;
+use super::{entry, series_of};
 use crate::analysis::history::entry::{Entry, EntryCell};
 use crate::analysis::history::events::Overview;
-use crate::analysis::history::run::Run;
 use crate::analysis::history::timeline::Timeline;
-use crate::analysis::history::{page, text, titles, trend};
+use crate::analysis::history::{page, text, titles};
 
 /// A run of commit `c{index}`, with a cell for each durability mode and its p50 in microseconds.
-fn run(index: usize, modes: &[(&str, f64)]) -> Run {
+fn run(index: usize, modes: &[(&str, f64)]) -> Entry {
     let cell = |&(mode, p50_us): &(&str, f64)| EntryCell {
         name: format!("acks=all {mode}"),
         settings: mode.to_owned(),
@@ -16,31 +15,31 @@ fn run(index: usize, modes: &[(&str, f64)]) -> Run {
     };
     let cells = modes.iter().map(cell).collect();
     let started_at = format!("2026-01-01T{:02}:{:02}:00Z", index / 60, index % 60);
-    Entry { commit: format!("c{index}"), started_at, cells, ..entry(index, 0.0) }.into()
+    Entry { commit: format!("c{index}"), started_at, cells, ..entry(index, 0.0) }
 }
 
 /// Turns `run` into a run of another CI job with `settings`, by appending `job` to its cells'
 /// digests and its start time.
-fn job(mut run: Run, job: &str, settings: &[(&str, &str)]) -> Run {
-    run.entry.cells.iter_mut().for_each(|cell| cell.settings.push_str(job));
-    run.entry.started_at.push_str(job);
+fn job(mut run: Entry, job: &str, settings: &[(&str, &str)]) -> Entry {
+    run.cells.iter_mut().for_each(|cell| cell.settings.push_str(job));
+    run.started_at.push_str(job);
     run.workload_settings =
         settings.iter().map(|&(key, value)| (key.into(), value.into())).collect();
     run
 }
 
 /// The line of each event, newest first.
-fn lines(runs: &[Run]) -> Vec<String> {
-    let trends = trend::of(runs, 0.03);
+fn lines(runs: &[Entry]) -> Vec<String> {
+    let trends = series_of(runs);
     let overview = Overview::of(&trends);
     let line =
         |(_, event)| format!("{}: {}", text::when(&overview, event), text::what(&overview, event));
     overview.newest_first().map(line).collect()
 }
 
-fn cell_titles(runs: &[Run]) -> Vec<String> {
+fn cell_titles(runs: &[Entry]) -> Vec<String> {
     let mut titles: Vec<String> =
-        titles::of(&trend::of(runs, 0.03)).into_iter().map(|title| title.whole).collect();
+        titles::of(&series_of(runs)).into_iter().map(|title| title.whole).collect();
     titles.dedup();
     titles
 }
@@ -51,7 +50,7 @@ fn level(index: usize, step_at: usize, before: f64, after: f64) -> f64 {
 
 #[test]
 fn steps_at_one_commit_share_a_line_and_steps_at_the_next_commit_do_not() {
-    let history = |fsync_at: usize| -> Vec<Run> {
+    let history = |fsync_at: usize| -> Vec<Entry> {
         let modes = |index| {
             let fsync = level(index, fsync_at, 1_000.0, 500.0);
             run(index, &[("page-cache", level(index, 9, 100.0, 150.0)), ("fsync", fsync)])
@@ -72,11 +71,11 @@ fn steps_at_one_commit_share_a_line_and_steps_at_the_next_commit_do_not() {
 
 /// A history of `count` runs and two cells whose latencies double at run `count / 2`, except that
 /// `p99` gives the factor of the p99 of fsync in each run.
-fn with_own_p99(count: usize, p99: impl Fn(usize) -> f64) -> Vec<Run> {
+fn with_own_p99(count: usize, p99: impl Fn(usize) -> f64) -> Vec<Entry> {
     let modes = |index: usize| {
         let p50_us = level(index, count / 2, 100.0, 200.0);
         let mut run = run(index, &[("page-cache", p50_us), ("fsync", p50_us)]);
-        let figures = run.entry.cells[1].figures.iter_mut();
+        let figures = run.cells[1].figures.iter_mut();
         for figure in figures.filter(|figure| figure.name == "acknowledged p99") {
             figure.value *= p99(index) * 100.0 / p50_us;
         }
@@ -91,7 +90,7 @@ fn a_single_step_one_run_off_joins_the_step_of_its_cell_and_keeps_its_own_range(
     let runs = stepping(11, 2.0);
     let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
     assert!(line.starts_with("between c11 and c12"), "{line}");
-    let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
+    let text = text::render("nightly", &series_of(&runs));
     assert_eq!(text.matches("between c10 and c11").count(), 1, "{text}");
     // A step in the p99 is listed as a separate event if it is two runs away from the step in the
     // other metrics, or goes in the opposite direction.
@@ -104,7 +103,7 @@ fn a_short_drift_across_a_step_of_its_cell_joins_that_step_and_a_long_one_does_n
     let runs = drifting(16);
     let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
     assert!(line.starts_with("between c7 and c8"), "{line}");
-    let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
+    let text = text::render("nightly", &series_of(&runs));
     assert_eq!(text.matches("as a drift over").count(), 1, "{text}");
     let lines = lines(&drifting(60));
     assert!(lines.len() == 2 && lines[1].starts_with("drift from"), "{lines:?}");
@@ -114,8 +113,8 @@ fn a_short_drift_across_a_step_of_its_cell_joins_that_step_and_a_long_one_does_n
 fn only_a_change_for_the_worse_is_a_warning_on_the_page() {
     for (after, warnings) in [(200.0, 1), (50.0, 0)] {
         let step = |index| run(index, &[("fsync", level(index, 9, 100.0, after))]);
-        let runs: Vec<Run> = (0..18).map(step).collect();
-        let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
+        let runs: Vec<Entry> = (0..18).map(step).collect();
+        let page = page::render("nightly", &series_of(&runs));
         assert!(page.contains("id=\"change-1\""), "{page}");
         assert_eq!(page.matches("class=\"notes\"").count(), warnings, "{page}");
     }
@@ -128,10 +127,10 @@ fn a_series_that_skipped_runs_joins_the_step_that_lies_in_its_gap() {
         let count = if (10..15).contains(&index) { 1 } else { 2 };
         run(index, &[("page-cache", p50_us), ("fsync", p50_us)][..count])
     };
-    let runs: Vec<Run> = (0..24).map(modes).collect();
+    let runs: Vec<Entry> = (0..24).map(modes).collect();
     let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
     assert!(line.starts_with("between c11 and c12") && line.ends_with("acks=all fsync"), "{line}");
-    let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
+    let text = text::render("nightly", &series_of(&runs));
     assert_eq!(text.matches("between c9 and c15").count(), 2, "{text}");
 }
 
@@ -139,11 +138,11 @@ fn a_series_that_skipped_runs_joins_the_step_that_lies_in_its_gap() {
 fn the_jobs_of_a_matrix_share_a_slot_and_repeated_runs_of_a_commit_do_not() {
     let jobs = |index: usize| {
         let mut run = run(index, &[("fsync", level(index, 9, 100.0, 200.0))]);
-        "same".clone_into(&mut run.entry.commit);
+        "same".clone_into(&mut run.commit);
         ["a", "b"].map(|name| job(run.clone(), name, &[("load.client_id", name)]))
     };
-    let runs: Vec<Run> = (0..18).flat_map(jobs).collect();
-    assert_eq!(Timeline::of(&trend::of(&runs, 0.03)).slots.len(), 18);
+    let runs: Vec<Entry> = (0..18).flat_map(jobs).collect();
+    assert_eq!(Timeline::of(&series_of(&runs)).slots.len(), 18);
     let [line] = &lines(&runs)[..] else { panic!("{:?}", lines(&runs)) };
     assert!(line.starts_with("at the unchanged commit same"), "{line}");
 }
@@ -184,8 +183,8 @@ fn a_setting_that_changed_within_a_series_is_not_named() {
 
 #[test]
 fn modes_share_a_chart_only_if_their_settings_and_machine_agree() {
-    let charts = |runs: &[Run]| {
-        let page = page::render_trends("nightly", &trend::of(runs, 0.03));
+    let charts = |runs: &[Entry]| {
+        let page = page::render("nightly", &series_of(runs));
         (page.matches("<figure class=\"trend").count(), page)
     };
     let [cached, synced] = [run(0, &[("page-cache", 60.0)]), run(1, &[("fsync", 2_000.0)])];
@@ -202,7 +201,7 @@ fn modes_share_a_chart_only_if_their_settings_and_machine_agree() {
 
     let mut runs = [cached, synced];
     for (run, disk) in runs.iter_mut().zip(["a", "b"]) {
-        disk.clone_into(&mut run.entry.machine);
+        disk.clone_into(&mut run.machine);
         run.machine_facts.insert("device.model".to_owned(), disk.to_owned());
     }
     let (count, page) = charts(&runs);
@@ -214,9 +213,10 @@ fn modes_share_a_chart_only_if_their_settings_and_machine_agree() {
 #[test]
 fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_commits() {
     for (count, labels) in [(1, 1), (14, 14), (15, 8), (120, 14)] {
-        let mut runs: Vec<Run> = (0..count).map(|index| run(index, &[("fsync", 100.0)])).collect();
-        runs[count - 1].entry.commit = "nightly-2026-03-11-<é>".to_owned();
-        let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
+        let mut runs: Vec<Entry> =
+            (0..count).map(|index| run(index, &[("fsync", 100.0)])).collect();
+        runs[count - 1].commit = "nightly-2026-03-11-<é>".to_owned();
+        let page = page::render("nightly", &series_of(&runs));
         assert_eq!(page.matches("</title></circle>").count(), 3 * count);
         assert_eq!(page.matches("<svg class=\"x\"").count(), 3 * labels);
         assert!(page.contains(">…6-03-11-") && !page.contains("<é>"), "{page}");
@@ -227,9 +227,9 @@ fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_co
 
 #[test]
 fn only_a_rerun_of_an_older_commit_is_a_hollow_dot() {
-    let mut runs: Vec<Run> = (0..4).map(|index| run(index, &[("fsync", 100.0)])).collect();
+    let mut runs: Vec<Entry> = (0..4).map(|index| run(index, &[("fsync", 100.0)])).collect();
     runs[2].ancestor_of = Some("c1".to_owned());
-    let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
+    let page = page::render("nightly", &series_of(&runs));
     let hollow: Vec<&str> = page.split("fill-opacity=\"0\"").skip(1).collect();
     assert_eq!(hollow.len(), 3, "one in each chart");
     for dot in hollow {

@@ -1,8 +1,9 @@
 use super::gate::{judged, run};
+use super::series_of;
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::analysis::compare::summary::Detail::EveryMetric;
-use crate::analysis::history::run::Run;
-use crate::analysis::history::{text, trend};
+use crate::analysis::history::entry::Entry;
+use crate::analysis::history::text;
 
 /// A run's p50 in microseconds, and its CPU steal in percent.
 type Job = (f64, f64);
@@ -11,8 +12,8 @@ const QUIET: Job = (100.0, 1.0);
 const DISTURBED: Job = (1_200.0, 30.0);
 const REGRESSED: Job = (200.0, 1.0);
 
-fn runs(jobs: &[&[Job]]) -> Vec<Run> {
-    let each = |(index, (p50_us, stolen)): (usize, Job)| Run {
+fn runs(jobs: &[&[Job]]) -> Vec<Entry> {
+    let each = |(index, (p50_us, stolen)): (usize, Job)| Entry {
         steal_percents: vec![Some(stolen)],
         ..run(index, p50_us + (index % 3) as f64)
     };
@@ -81,8 +82,8 @@ fn a_disturbed_run_can_be_accepted() {
 #[test]
 fn a_trend_names_stolen_time_beside_a_step_that_began_with_it() {
     for (after, is_named) in [(DISTURBED, true), (REGRESSED, false)] {
-        let trends = trend::of(&runs(&[&[QUIET; 10], &[after; 10]]), 0.03);
-        let text = text::render_trends("nightly", &trends);
+        let trends = series_of(&runs(&[&[QUIET; 10], &[after; 10]]));
+        let text = text::render("nightly", &trends);
         assert!(text.contains("worse by"), "{text}");
         assert_eq!(text.contains("stole 30 %"), is_named, "{text}");
     }

@@ -4,22 +4,22 @@
 use super::gate::{job, jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::analysis::compare::summary::Detail;
-use crate::analysis::history::run::Run;
+use crate::analysis::history::entry::Entry;
 use crate::analysis::results::sent_load::SentLoad;
 
 /// Returns a history with a p50 of about 101 us, from a release that recorded its single thread in
 /// the settings but not the load that was sent.
-fn with_one_thread(runs: usize) -> Vec<Run> {
+fn with_one_thread(runs: usize) -> Vec<Entry> {
     let workload_settings = || [("load.threads".to_owned(), "1".to_owned())].into();
     steady(runs)
         .into_iter()
-        .map(|run| Run { workload_settings: workload_settings(), ..run })
+        .map(|run| Entry { workload_settings: workload_settings(), ..run })
         .collect()
 }
 
-fn sized(index: usize, threads: u64, p50_us: f64) -> Run {
+fn sized(index: usize, threads: u64, p50_us: f64) -> Entry {
     let mut run = run(index, p50_us);
-    run.entry.cells[0].method = Some("segments, threads sized to the load".into());
+    run.cells[0].method = Some("segments, threads sized to the load".into());
     run.sent_loads =
         vec![SentLoad { threads: Some(threads), linger_ns: Some(0), partitions: Some(1) }];
     run
@@ -27,7 +27,7 @@ fn sized(index: usize, threads: u64, p50_us: f64) -> Run {
 
 /// Judges and records one run for each of `p50s_us`, and returns the decisions. Each run is marked
 /// as having derived its number of load generator threads, `threads`, from its load.
-fn sized_jobs(history: &mut Vec<Run>, threads: u64, p50s_us: &[f64]) -> Vec<Decision> {
+fn sized_jobs(history: &mut Vec<Entry>, threads: u64, p50s_us: &[f64]) -> Vec<Decision> {
     let judge = |p50_us: &f64| {
         let run = sized(history.len(), threads, *p50_us);
         job(history, run)
@@ -58,7 +58,7 @@ fn a_run_beyond_the_bound_fails_until_one_is_within_it_or_accepted() {
             "{text}"
         );
         assert!(!sized_jobs(&mut history.clone(), 2, &[150.0; 12]).contains(&Regression), "{runs}");
-        history.push(Run { accepted: true, ..sized(runs + 3, 2, 210.0) });
+        history.push(Entry { accepted: true, ..sized(runs + 3, 2, 210.0) });
         assert!(!sized_jobs(&mut history, 2, &[210.0; 12]).contains(&Regression), "{runs}");
     }
 }
@@ -73,6 +73,6 @@ fn a_regression_that_preceded_the_change_is_not_excused() {
 #[test]
 fn a_baseline_that_an_earlier_release_started_stays() {
     let mut history = with_one_thread(12);
-    history.push(Run { sent_loads: Vec::new(), ..sized(12, 2, 500.0) });
+    history.push(Entry { sent_loads: Vec::new(), ..sized(12, 2, 500.0) });
     assert_eq!(sized_jobs(&mut history, 2, &[500.0]), [Pass]);
 }
