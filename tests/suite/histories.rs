@@ -190,6 +190,7 @@ fn the_history_of_every_release_opens_and_an_upgrade_alone_keeps_the_job_green()
         fs::create_dir(&history).unwrap();
         fs::copy(release.join("release.jsonl"), Path::new(&history).join("release.jsonl")).unwrap();
         let mut result = folder::load(&release.join("result.json.gz")).unwrap();
+        "later".clone_into(&mut result.tool.commit);
         result.workload.load.insert("of_a_later_release".to_owned(), json!(true));
         let gate = ["gate", "--record", "--fail-on-inconclusive", "--allow=debug-build"];
         let (code, text) = job.night(&gate, &result, &[]);

@@ -10,8 +10,8 @@ use super::load::{KEYS, Load, setting};
 use super::observed::{Group, groups};
 use super::trial::{Prediction, bars, predictions};
 use super::{terms::TERMS, text};
+use crate::analysis::results::schema::Fact;
 use crate::analysis::results::schema::{Cell, Node, RunResult};
-use crate::runtime::measure::environment::Fact;
 
 const STORED: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/results/v2/paced.json"));

@@ -4,8 +4,7 @@ use super::listing;
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::numbers;
 use crate::analysis::results::devices::DeviceUse;
-use crate::analysis::results::schema::RunResult;
-use crate::runtime::measure::environment::DataDirectory;
+use crate::analysis::results::schema::{DataDirectory, RunResult};
 
 const UNKNOWN: &str = "unknown";
 const COLUMNS: [&str; 6] =

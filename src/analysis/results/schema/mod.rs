@@ -16,7 +16,7 @@ mod repeat;
 
 pub use super::warnings::CellWarning;
 pub use crate::config::keys::replication::factors::Factors;
-pub use crate::runtime::measure::environment::RecordedEnvironment;
+pub use crate::runtime::measure::environment::{DataDirectory, Fact, RecordedEnvironment};
 pub use crate::runtime::measure::warning::Warning;
 pub use group::{EventCost, FeltPause, GroupCell, GroupRepeat, Owner, PartitionTimeline, Pauses};
 pub use latency::{CellLatency, Floor, Latency, Reconciliation, Stage, StageBand};
