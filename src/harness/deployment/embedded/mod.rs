@@ -57,6 +57,15 @@ pub enum ClusterError {
         #[source]
         source: io::Error,
     },
+    /// The filler files that precondition a disk could not be written.
+    #[error("cannot create ballast in {directory}")]
+    Ballast {
+        /// The directory that was to hold the files, with its host if that is another one.
+        directory: String,
+        /// The underlying I/O error.
+        #[source]
+        source: io::Error,
+    },
     /// No free port was found for a node.
     #[error("cannot find a free port: {0}")]
     Port(#[source] io::Error),

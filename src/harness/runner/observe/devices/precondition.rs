@@ -18,16 +18,15 @@ const POLL: Duration = Duration::from_millis(100);
 pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     let workload = &run.settings.workload;
     let Some(limit_bytes) = workload.cluster.precondition_bytes else { return Ok(()) };
-    let failed = |what: String, source| ClusterError::Files { path: what.into(), source };
+    let failed = |directory: String, source| ClusterError::Ballast { directory, source };
     let mut plans = Vec::new();
     for (index, host) in run.measurements.devices.hosts.iter_mut().enumerate() {
         let mut filesystems = BTreeSet::new();
         let loaded =
             host.volumes.iter_mut().filter(|volume| volume.brokers > 0 || volume.is_journals());
         for volume in loaded.filter(|volume| filesystems.insert(volume.probe.filesystem)) {
-            let what = format!("ballast in {}", volume.path);
             let plan = BallastPlan::new(&volume.probe, reserved_bytes(workload), limit_bytes)
-                .map_err(|problem| failed(what.clone(), io::Error::other(problem)))?;
+                .map_err(|problem| failed(volume.path.clone(), io::Error::other(problem)))?;
             let size = volume.probe.total_bytes as f64;
             let fill = 1.0 - (volume.probe.free_bytes - plan.ballast_bytes) as f64 / size;
             run.progress.event(&format!(
@@ -40,19 +39,19 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
             recorded.ballast_bytes = plan.ballast_bytes.into();
             recorded.written_bytes = plan.written_bytes.into();
             recorded.fill = fill.into();
-            plans.push((index, volume.folder, plan, what));
+            plans.push((index, volume.folder, plan, volume.path.clone()));
         }
     }
     let hosts = &run.measurements.devices.hosts;
     let busy: BTreeSet<usize> = plans.iter().map(|(host, ..)| *host).collect();
     let total: u64 = plans.iter().map(|(_, _, plan, _)| plan.written_bytes).sum();
-    for (host, folder, plan, what) in plans {
+    for (host, folder, plan, directory) in plans {
         let started = hosts[host].call::<()>(&Request::Precondition { folder, plan });
-        started.map_err(|source| failed(what, source))?;
+        started.map_err(|source| failed(directory, source))?;
     }
     let remaining = |host: &Host| {
         host.call::<u64>(&Request::Remaining)
-            .map_err(|error| failed(host.qualified("ballast"), error))
+            .map_err(|error| failed(host.qualified("the data directories"), error))
     };
     let mut reported = 0;
     while reported < 100 && !run.is_stopped() {
