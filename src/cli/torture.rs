@@ -8,7 +8,7 @@ use clap::Args;
 use crossbeam::channel::unbounded;
 
 use crate::analysis::results::schema::{Check, RunResult, Status};
-use crate::config::keys::defaults;
+use crate::config::defaults;
 use crate::config::units;
 use crate::config::workload::{PRESET, Preset, Workload};
 use crate::harness::faults::loop_disk;

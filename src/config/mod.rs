@@ -24,5 +24,5 @@ mod typed;
 pub mod workload;
 
 pub(crate) use crate::config::keys::secrets;
-pub use crate::config::keys::units;
+pub use crate::config::keys::{defaults, units};
 pub use read::ConfigError;

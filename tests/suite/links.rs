@@ -4,13 +4,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Where pages and their names are. `fixtures/releases` has the messages of released programs.
+/// Where pages and their names are.
 const ROOTS: &str = "README.md ARCHITECTURE.md CHANGELOG.md Makefile action.yml .fuzz/README.md \
     fuzz/README.md results/README.md results/calibration docs fixtures scripts src templates tests \
     Dockerfile";
 
-/// The text files at or below `path`, except this one.
+/// The text files at or below `path`, except this one and the data that releases stored, which
+/// names the pages of its own time.
 fn texts(path: &Path) -> Vec<(PathBuf, String)> {
+    if path == Path::new("fixtures/releases") {
+        return Vec::new();
+    }
     if path.is_dir() {
         return fs::read_dir(path).unwrap().flat_map(|it| texts(&it.unwrap().path())).collect();
     }

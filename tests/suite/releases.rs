@@ -214,7 +214,8 @@ fn a_stopped_cluster_of_every_release_serves_every_record() {
                 let cluster = Upgraded::start(&folder);
                 cluster.assert_whole(start);
                 cluster.assert_committed_offset(release);
-                assert_eq!(cluster.local.stop(), Vec::<String>::new());
+                let exits = cluster.local.stop();
+assert!(exits.is_empty(), "{exits:?}");
             }
         }
     }

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::config::keys::defaults::CONTROLLER_NODE_ID;
+use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::setup::brokers::SHARED;
 use crate::config::workload::Cluster as Settings;
 use crate::kafka::types::BrokerId;

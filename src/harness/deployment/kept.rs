@@ -16,7 +16,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use uuid::Uuid;
 
 use crate::config::ConfigError;
-use crate::config::keys::defaults::CONTROLLER_NODE_ID;
+use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::log_dirs;
 use crate::config::node::{BrokerConfig, ControllerConfig};
 use crate::config::node_file::NewNode;

@@ -6,7 +6,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::config::keys::defaults::CONTROLLER_NODE_ID;
+use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::workload::Cluster as Settings;
 
 /// A node's position on its host.

@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
-use crate::config::keys::defaults;
+use crate::config::defaults;
 use crate::config::node::{
     BrokerConfig, ControllerConfig, GroupConfig, LogConfig, OffsetsTopicConfig,
 };

@@ -210,7 +210,7 @@ impl Measurements {
         // shows each doubt with the cells that it concerns.
         let mut warnings: Vec<Warning> = doubts.into_iter().map(Warning::background).collect();
         warnings.extend(injected.map(|text| Warning::new(Severity::Distortion, text)));
-        warnings.extend(workload.notes.iter().map(|note| engines::typed_note(note)));
+        warnings.extend(workload.notes.iter().map(engines::typed_note));
         let step = wall_step(BothClocks::read().wall_step_ns(&origin.clocks));
         warnings.extend(step.map(Warning::background));
         let facts = environment.warnings(origin.processes);

@@ -107,7 +107,8 @@ pub enum RunError {
 impl RunError {
     /// Whether a node exited only because the ssh connection to its host was lost.
     pub(crate) fn is_connection_lost(&self) -> bool {
-        matches!(self, RunError::Cluster(ClusterError::Child(error)) if error.ending() == Some(Ending::ConnectionLost))
+        let RunError::Cluster(ClusterError::Child(error)) = self else { return false };
+        error.ending() == Some(Ending::ConnectionLost)
     }
 }
 
@@ -370,10 +371,7 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
             // Before the first measurement, an error fails the whole run, unless it is a lost ssh
             // connection or the run was stopped (whose signal may also have killed the nodes).
             // Otherwise the error fails only this block.
-            if run.measurements.is_empty()
-                && !run.is_stopped()
-                && !error.ending() == Some(Ending::ConnectionLost)
-            {
+            if run.measurements.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }
             let reason = with_sources(&error);
@@ -385,7 +383,7 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
                     run.measurements.failures[cell.index] = Some(reason.clone());
                 }
             }
-            lost = lost.or(error.ending() == Some(Ending::ConnectionLost).then_some(error));
+            lost = lost.or(error.is_connection_lost().then_some(error));
         }
     }
     lost.filter(|_| run.measurements.is_empty()).map_or(Ok(()), Err)

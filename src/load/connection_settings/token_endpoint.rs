@@ -198,6 +198,7 @@ mod tests {
 
     use super::*;
     use crate::runtime::engine::tls::Trust;
+    use crate::runtime::measure::threads;
 
     const GRANTED: &str =
         "HTTP/1.1 200 OK\r\nno colon\r\n\r\n{\"access_token\":\"abc\",\"expires_in\":7}";
@@ -231,7 +232,7 @@ mod tests {
     #[test]
     fn a_closed_connection_is_retried_and_size_and_time_are_limited() {
         let (listener, mut endpoint) = endpoint(None);
-        let server = thread::spawn(move || {
+        let server = threads::start("endpoint", move || {
             for response in ["", GRANTED, &format!("{GRANTED}{}", " ".repeat(BODY_BYTES_MAX))] {
                 let _ = respond(listener.accept().unwrap().0, response);
             }
@@ -239,7 +240,7 @@ mod tests {
         });
         assert_eq!(endpoint.token().unwrap(), ("abc".to_owned(), Some(7)));
         assert!(endpoint.token().unwrap_err().to_string().contains("at most 1 MiB"));
-        let _silent = server.join().unwrap();
+        let _silent = server.unwrap().join().unwrap();
         endpoint.timing.read_timeout = Duration::from_millis(10);
         assert_eq!(endpoint.token().unwrap_err().to_string(), "timed out");
         endpoint.url = Uri::from_static("http://127.0.0.1:99999/");
@@ -264,11 +265,11 @@ mod tests {
                     .with_single_cert(vec![served.cert.der().clone()], key);
             let connection = ServerConnection::new(Arc::new(config.unwrap())).unwrap();
             let (listener, endpoint) = endpoint(Some(tls));
-            let server = thread::spawn(move || {
+            let server = threads::start("endpoint", move || {
                 respond(StreamOwned::new(connection, listener.accept().unwrap().0), GRANTED)
             });
             assert_eq!(endpoint.token().is_ok(), is_accepted);
-            assert_eq!(server.join().unwrap().is_ok(), is_accepted);
+            assert_eq!(server.unwrap().join().unwrap().is_ok(), is_accepted);
         }
     }
 }

@@ -50,9 +50,9 @@ fn a_history_of_a_release_goes_on_after_reboots_and_other_machines_stay_apart() 
         assert_eq!(obstacles(&runs[0].1, result).is_empty(), *is_same, "{}", result.run_id);
         let entry = Entry::new(result, "commit").unwrap();
         assert!(match has_facts {
-            true =>
-                append(folder.path(), &entry).unwrap(),
-            false => append(folder.path(), &Entry { machine_facts: Default::default(), . }).unwrap(),
+            true => append(folder.path(), &entry).unwrap(),
+            false => append(folder.path(), &Entry { machine_facts: Default::default(), ..entry })
+                .unwrap(),
         });
     }
     let entries = load(&file).unwrap().entries;

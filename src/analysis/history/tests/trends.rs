@@ -3,7 +3,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::{append, entry, series_of};
-use crate::analysis::history::file::{load, path};
+use crate::analysis::history::file::{HistoryFile, load, path};
 use crate::analysis::history::{entry::Entry, page, text};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;

@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn every_configurable_shard_has_an_id() {
-        assert_eq!(u64::from(u8::MAX) + 1, crate::config::keys::defaults::SHARDS_MAX);
+        assert_eq!(u64::from(u8::MAX) + 1, crate::config::defaults::SHARDS_MAX);
     }
 
     #[test]

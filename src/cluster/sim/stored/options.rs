@@ -8,7 +8,7 @@ use crate::cluster::sim::faults::Fault;
 use crate::cluster::sim::options::Options;
 use crate::cluster::sim::random::Random;
 use crate::cluster::sim::retention::Limits;
-use crate::config::keys::defaults;
+use crate::config::defaults;
 use crate::config::node::LogConfig;
 use crate::kafka::protocol::controller::{Compat, Quirks};
 use crate::kafka::types::{DurabilityMode, Flush, GroupCommit, LogLayout, Preparation, WriteBack};

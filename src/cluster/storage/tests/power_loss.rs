@@ -11,7 +11,7 @@ use rand_chacha::ChaCha8Rng;
 use super::bench::directory;
 use super::power::{self, Image};
 use super::rig::{Rig, Settings};
-use crate::config::keys::defaults::commit_routes;
+use crate::config::defaults::commit_routes;
 use crate::kafka::record::parse_batch;
 use crate::kafka::types::{
     DurabilityMode, GroupCommit, KnownProducer, LeaderEpoch, LogLayout, Offset, Preparation,

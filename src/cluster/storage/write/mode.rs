@@ -1,7 +1,7 @@
 //! Maps each durability mode and commit route to the I/O of a commit group, and validates a log's
 //! configuration.
 
-use crate::config::keys::defaults;
+use crate::config::defaults;
 use crate::config::node::LogConfig;
 use crate::kafka::types::{CommitRoute, DurabilityMode, Sync};
 use crate::runtime::engine::Route;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Plan;
-use crate::config::keys::defaults::CONTROLLER_NODE_ID;
+use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::workload::{Cluster as Settings, Site};
 use crate::harness::faults::relay::{End, Relay};
 use crate::kafka::types::BrokerId;

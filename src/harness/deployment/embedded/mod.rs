@@ -12,7 +12,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::config::ConfigError;
-use crate::config::keys::defaults;
+use crate::config::defaults;
 use crate::config::node::ControllerConfig;
 use crate::config::workload::Site;
 use crate::harness::faults::loop_disk::{self, LoopDisk, LoopDiskError};
