@@ -91,7 +91,8 @@ pub mod protocol {
     /// One replica of a partition. `docs/examples/step_partition.rs` shows how to step it.
     pub mod partition {
         pub use crate::kafka::protocol::partition::{
-            Fetch, Fetcher, Input, LogState, Output, Partition, PartitionMetadata, Peer, RequestId,
+            BatchSpan, Fetch, FetchAnswer, Fetcher, FollowerFetch, Ignored, Input, IsrCommitted,
+            IsrProposal, LogState, Output, Partition, PartitionMetadata, Peer, RequestId, Sequence,
             Settings,
         };
     }
@@ -101,7 +102,7 @@ pub mod protocol {
 pub mod report {
     /// The HTML report.
     pub mod html {
-        pub use crate::analysis::report::html::render;
+        pub use crate::analysis::report::html::{Source, render};
     }
 
     /// The terminal report.
@@ -111,19 +112,24 @@ pub mod report {
 }
 
 /// The parts of a [`RunResult`].
-pub mod results {}
+pub mod results {
+    pub use crate::analysis::results::schema::{
+        Cell, CellLatency, CellWarning, Counts, Factors, Latency, Rate, RecordedEnvironment,
+        Repeat, Status, Tool, Warning,
+    };
+}
 
 /// Reads the record batches of a partition's directory, without a broker.
 pub mod storage {
     pub use crate::cluster::storage::{StorageError, StoredBatch, StoredBatches};
-    pub use crate::kafka::record::BatchHeader;
+    pub use crate::kafka::record::{BatchError, BatchHeader};
 }
 
 /// Offsets, epochs, ids and the settings of the replication rules.
 pub mod types {
     pub use crate::kafka::types::{
-        Acks, BrokerEpoch, BrokerId, FetchPipeline, HwmGate, IsrExpand, IsrWait, LeaderEpoch,
-        MonotonicTime, Offset, PartitionEpoch, ProduceUnderMinIsr, ServeFollowers,
+        Acks, BrokerEpoch, BrokerId, ErrorCode, FetchPipeline, HwmGate, IsrExpand, IsrWait,
+        LeaderEpoch, MonotonicTime, Offset, PartitionEpoch, ProduceUnderMinIsr, ServeFollowers,
     };
 }
 

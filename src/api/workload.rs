@@ -8,7 +8,7 @@ use crate::config::workload::{self, overrides::Override};
 
 /// A validated description of the clusters, loads and faults that a [`Runner`](super::Runner)
 /// measures. To change a setting, pass an override to [`load_workload`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Workload(pub(super) workload::Workload);
 
 impl Workload {

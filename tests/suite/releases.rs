@@ -215,7 +215,7 @@ fn a_stopped_cluster_of_every_release_serves_every_record() {
                 cluster.assert_whole(start);
                 cluster.assert_committed_offset(release);
                 let exits = cluster.local.stop();
-assert!(exits.is_empty(), "{exits:?}");
+                assert!(exits.is_empty(), "{exits:?}");
             }
         }
     }
@@ -260,7 +260,8 @@ fn journals_and_log_starts_of_every_release_are_taken_over() {
                 let expired = fetch(leader, topic, PartitionId(0), Offset(start - 1));
                 assert!(*start > 0 && expired.is_none(), "{topic}");
             }
-            assert_eq!(cluster.local.stop(), Vec::<String>::new());
+            let exits = cluster.local.stop();
+            assert!(exits.is_empty(), "{exits:?}");
         }
     }
 }
