@@ -22,6 +22,15 @@ impl Workload {
             .map(Workload)
             .map_err(Error::wrap(ErrorKind::Workload))
     }
+
+    /// Accepts the differences called `names` between the workload and what can be run, as
+    /// `--waive` does. A [`Runner`](super::Runner) refuses a workload that has any other.
+    #[must_use]
+    pub fn waive(mut self, names: &[&str]) -> Workload {
+        let names: Vec<_> = names.iter().map(|name| (*name).to_owned()).collect();
+        self.0.differences.waive(&names);
+        self
+    }
 }
 
 /// Loads a workload file or a shipped workload such as `"default"`, then applies `overrides` in

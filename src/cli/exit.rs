@@ -18,8 +18,9 @@ pub enum Exit {
     Invalid,
     /// Status 4: the results were measured in different environments, so they cannot be compared.
     OtherEnvironment,
-    /// Status 5: a verdict on a load is inconclusive, or `ackmark gate` could not decide whether
-    /// there is a regression, with `--fail-on-inconclusive` or `--require-baseline`.
+    /// Status 5: a verdict on a load is inconclusive, a run turned out to differ from its workload,
+    /// or `ackmark gate` could not decide whether there is a regression, with
+    /// `--fail-on-inconclusive` or `--require-baseline`.
     Inconclusive,
     /// Status 6: a record was lost, or another guarantee about the data was violated.
     DataWrong,

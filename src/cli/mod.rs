@@ -53,6 +53,7 @@ mod survey;
 mod sync_warnings;
 mod torture;
 mod trend;
+mod waive;
 mod workloads;
 
 use std::any::TypeId;

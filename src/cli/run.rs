@@ -23,6 +23,7 @@ use crate::kafka::types::{Engine, SystemKind};
 
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
+use super::waive::WaiveFlag;
 use super::workloads::Overrides;
 use super::{directories, fetch_kafka, share, signals};
 
@@ -51,6 +52,8 @@ pub struct RunArguments {
     out: PathBuf,
     #[command(flatten)]
     overrides: Overrides,
+    #[command(flatten)]
+    waive: WaiveFlag,
     /// Run each cell (one combination of the workload's matrix) once for about a second, or longer
     /// if it has faults; applied after --set
     #[arg(long)]
@@ -278,11 +281,16 @@ fn store(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, F
 fn conclude(results: &[RunResult]) -> Exit {
     let violations: Vec<_> = results.iter().flat_map(RunResult::violations).collect();
     violations.iter().for_each(|sentence| super::say(&format!("data is wrong: {sentence}")));
-    match (results.iter().any(RunResult::is_interrupted), results.iter().all(RunResult::is_valid)) {
-        _ if !violations.is_empty() => Exit::DataWrong,
-        (true, _) => Exit::Interrupted,
-        (false, true) => Exit::Done,
-        (false, false) => Exit::Invalid,
+    if !violations.is_empty() {
+        Exit::DataWrong
+    } else if results.iter().any(RunResult::is_interrupted) {
+        Exit::Interrupted
+    } else if !results.iter().all(RunResult::is_fully_measured) {
+        Exit::Invalid
+    } else if results.iter().any(|result| result.differences.rule().unwaived().is_some()) {
+        Exit::Inconclusive
+    } else {
+        Exit::Done
     }
 }
 
@@ -319,11 +327,17 @@ fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workloa
     let input = name.map_or_else(|| Input::shipped("default"), Input::open);
     let editions = input.and_then(|input| input.editions(&arguments.overrides.set));
     let editions = editions.map_err(|error| Failure::usage(&error))?;
-    Ok(editions.into_iter().map(|workload| with_flags(arguments, workload)).collect())
+    let admitted = |workload| {
+        let workload = with_flags(arguments, workload);
+        workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
+        Ok(workload)
+    };
+    editions.into_iter().map(admitted).collect()
 }
 
 fn with_flags(arguments: &RunArguments, mut workload: Workload) -> Workload {
     workload.cluster.precondition_bytes = arguments.precondition;
+    workload.differences.waive(&arguments.waive.names);
     if let Some(engine) = arguments.engine {
         workload.set_engine(engine);
     }

@@ -6,6 +6,7 @@
 
 pub mod cells;
 pub(crate) mod client_files;
+pub mod difference;
 mod election;
 pub(crate) mod files;
 pub(crate) mod host_limits;

@@ -79,10 +79,27 @@ fn a_bucket_that_refuses_writes_makes_the_run_invalid_and_has_no_price() {
 }
 
 #[test]
-fn driven_brokers_that_run_otherwise_than_the_workload_says_mark_the_row() {
+fn driven_brokers_that_run_otherwise_than_the_workload_says_succeed_only_with_a_waiver() {
     let cluster = Cluster::start(Shape::plain(DurabilityMode::PageCache));
     let command = ["drive", "--bootstrap", &cluster.address(1).to_string()];
-    let (_, [report, _], cell) = measure(&command, "", "durability = [\"fsync\"]");
+    let refused = crate::client::ackmark(
+        &[
+            &command[..],
+            &["default", "--set", "durability=fsync", "--out", env!("CARGO_TARGET_TMPDIR")],
+        ]
+        .concat(),
+    );
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(refused.status.code() == Some(2) && said.contains("add --waive durability"), "{said}");
+
+    // Only the run shows the brokers' other settings.
+    let (status, [report, _], _) = measure(&command, "", "shards = [7]");
+    assert_eq!(status, Some(5), "{report}");
+    assert!(report.contains("INCONCLUSIVE: shards 7 was asked for"), "{report}");
+
+    let command = [&command[..], &["--waive", "durability"]].concat();
+    let (status, [report, _], cell) = measure(&command, "", "durability = [\"fsync\"]");
+    assert!(status == Some(0) && report.contains("(waived: durability)"), "{report}");
     assert_eq!(cell.factors.system, "ackmark");
     assert!(report.contains("fsync ! ?"), "{report}");
     assert!(report.contains("durability: asked for fsync, observed page-cache"), "{report}");

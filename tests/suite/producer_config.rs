@@ -59,6 +59,25 @@ fn a_latin_1_byte_is_refused_only_in_a_setting_that_is_applied() {
 }
 
 #[test]
+fn a_setting_that_can_change_the_verdict_is_refused_until_it_is_waived() {
+    let text = "linger.ms=400ms\ntransactional.id=orders\npartitioner.class=com.example.ByTenant";
+    let flag = "--waive linger.ms,partitioner.class,transactional.id";
+    let (status, _, said) = run_with(text, DRY_RUN);
+    assert!(status == 2 && said.ends_with(flag), "{status}: {said}");
+    assert!(said.contains("app:1: linger.ms = 400ms: must be a number"), "{said}");
+    let (status, _, said) = run_with(text, &format!("{DRY_RUN} {flag}"));
+    assert_eq!(status, 0, "{said}");
+    let flags = "--linger 400ms --set partitioner=key-random --waive transactional.id";
+    let (status, _, said) = run_with(text, &format!("{DRY_RUN} {flags}"));
+    assert_eq!(status, 0, "{said}");
+
+    let harmless =
+        "client.id=shop\ninterceptor.classes=a.B\nrequest.timeout.ms=5000\nmax.block.ms=0";
+    let (status, _, said) = run_with(harmless, DRY_RUN);
+    assert_eq!(status, 0, "{said}");
+}
+
+#[test]
 fn the_summary_says_that_an_empty_file_left_the_defaults() {
     let cluster = Cluster::start(Shape::plain(DurabilityMode::PageCache));
     let drive = format!("drive --bootstrap {} --need 10/s --budget 10s", cluster.address(1));

@@ -29,6 +29,8 @@ pub(crate) enum Mark {
     RecordWindow,
     /// The producer settings were read from an application's log, or by its framework's rules.
     Application,
+    /// The producers for ackmark's own brokers had the Java client's defaults.
+    JavaDefaults,
     /// The producers reused compressed batch bodies.
     ReusedBodies,
     /// The number of load generator threads was derived from the load.
@@ -40,12 +42,13 @@ pub(crate) enum Mark {
 }
 
 /// The marks that have no value, with their stored texts.
-const FIXED: [(Mark, &str); 8] = [
+const FIXED: [(Mark, &str); 9] = [
     (Mark::Journal, "journal"),
     (Mark::BrokerLinger, "linger per broker"),
     (Mark::Librdkafka, "client librdkafka"),
     (Mark::RecordWindow, "window in records"),
     (Mark::Application, "the application's settings"),
+    (Mark::JavaDefaults, "Java's defaults"),
     (Mark::ReusedBodies, "compressed bodies reused"),
     (Mark::SizedThreads, "threads sized to the load"),
     (Mark::AllPartitions, "shares on all partitions"),
@@ -100,7 +103,10 @@ impl Method {
     /// one: `search`, followed by the marks from that of the producers' client library or
     /// application. Only these are common to all loads that the search tries.
     pub(crate) fn of_search(&self) -> Option<Method> {
-        let application = self.marks.iter().position(|mark| *mark == Mark::Application);
+        let application = self
+            .marks
+            .iter()
+            .position(|mark| matches!(mark, Mark::Application | Mark::JavaDefaults));
         let first = self.marks.iter().position(Mark::is_client).or(application)?;
         Some(Method { marks: [&[Mark::Other("search".to_owned())], &self.marks[first..]].concat() })
     }

@@ -2,7 +2,8 @@
 //! measured. A change of method can move metrics without being a regression.
 
 use crate::analysis::results::client_marks::{
-    ALL_PARTITIONS, APPLICATION_SETTINGS, RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
+    ALL_PARTITIONS, APPLICATION_SETTINGS, JAVA_DEFAULTS, RECORD_WINDOW, REUSED_BODIES,
+    SIZED_THREADS,
 };
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -12,9 +13,10 @@ use super::comparable::{Kind, Obstacle};
 use super::marks::{Mark, Method};
 
 /// The observations that give a cell a mark without a value, in the order of a method's text.
-const MARKED_BY: [(&str, Mark); 5] = [
+const MARKED_BY: [(&str, Mark); 6] = [
     (RECORD_WINDOW, Mark::RecordWindow),
     (APPLICATION_SETTINGS, Mark::Application),
+    (JAVA_DEFAULTS, Mark::JavaDefaults),
     (REUSED_BODIES, Mark::ReusedBodies),
     (SIZED_THREADS, Mark::SizedThreads),
     (ALL_PARTITIONS, Mark::AllPartitions),
@@ -172,6 +174,15 @@ mod tests {
         reread.workload.load.insert("in_flight_max".to_owned(), json!(1));
         assert_ne!(obstacles(&upgrade::aligned(&base, &reread), &reread), obstacles(&base, &base));
         reread.mark_application_settings();
+        let mut defaulted = reread.clone();
+        defaulted.workload.load.insert("batch_bytes".to_owned(), json!(16_384));
+        defaulted.mark_java_defaults();
+        let earlier = upgrade::aligned(&reread, &defaulted);
+        assert_eq!(obstacles(&earlier, &defaulted), obstacles(&base, &base));
+        assert_eq!(
+            [&earlier, &defaulted].map(|base| moves_rate(base, &defaulted)),
+            [Some(true), None]
+        );
         let mut also_sized = reread.clone();
         also_sized.continue_series_of_unsized_threads(1);
         assert!(also_sized.cells[0].observation(SIZED_THREADS).is_some());

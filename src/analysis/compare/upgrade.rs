@@ -180,7 +180,7 @@ impl Excuse {
     }
 }
 
-fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
+fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 10] {
     let has_gained = |mark: Mark| !before.has(&mark) && after.has(&mark);
     let has_gained_kind = |is_of_kind: fn(&Mark) -> bool| {
         !before.marks().iter().any(is_of_kind) && after.marks().iter().any(is_of_kind)
@@ -250,7 +250,13 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
             moves_batching: false,
         },
         Rule {
-            applies: is_reread,
+            applies: has_gained(Mark::JavaDefaults),
+            change: "the Java producer's defaults",
+            moves_rate: true,
+            moves_batching: true,
+        },
+        Rule {
+            applies: is_reread && !has_gained(Mark::JavaDefaults),
             change: "other settings from the same file",
             moves_rate: has_gained(Mark::Application),
             moves_batching: true,
@@ -271,12 +277,14 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
 
 /// Takes the methods of an earlier and a later run. Returns whether only the
 /// later run read a framework's configuration file, such as Spring Boot's, by the rules of that
-/// framework.
+/// framework, or filled the gaps of a producer's file with the Java client's defaults.
 pub(crate) fn reads_application_anew([before, after]: [Option<Method>; 2]) -> bool {
-    let has_mark = |method: Option<Method>| {
-        method.is_some_and(|method| method.marks.contains(&Mark::Application))
+    let has = |method: &Option<Method>, mark: &Mark| {
+        method.as_ref().is_some_and(|method| method.marks.contains(mark))
     };
-    !has_mark(before) && has_mark(after)
+    [Mark::Application, Mark::JavaDefaults]
+        .iter()
+        .any(|mark| !has(&before, mark) && has(&after, mark))
 }
 
 /// Returns whether two runs agree in every setting that both have, ignoring those named in

@@ -11,6 +11,9 @@ pub(crate) const RECORD_WINDOW: &str = "record_window";
 /// The observation that marks a cell whose producer settings were read from an application's log,
 /// or by the rules of its framework.
 pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
+/// The observation that marks a cell in which the producers for ackmark's own brokers had the Java
+/// client's defaults.
+pub(crate) const JAVA_DEFAULTS: &str = "producer_defaults";
 /// The observation that marks a cell whose producers reused compressed batch bodies.
 pub(crate) const REUSED_BODIES: &str = "compressed_bodies";
 /// The observation that marks a cell whose number of load generator threads was derived from its
@@ -27,6 +30,19 @@ impl RunResult {
                 ALL_PARTITIONS,
                 "all",
                 "the share wrote to all partitions, and read only its own",
+            ));
+        }
+    }
+
+    /// Marks the result as having the Java client's defaults. Like the settings from a producer's
+    /// file, these may then differ from an earlier release's within one series.
+    pub(crate) fn mark_java_defaults(&mut self) {
+        self.mark_producer_file();
+        for cell in &mut self.cells {
+            cell.observed.push(Observation::confirmed(
+                JAVA_DEFAULTS,
+                "the Java client's",
+                "they apply wherever the user gave no value",
             ));
         }
     }

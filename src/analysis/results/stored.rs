@@ -6,7 +6,9 @@ use std::borrow::Cow;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
-use super::schema::{Cell, RecordedEnvironment, RunResult, Status, Tool, Warning, Workload};
+use super::schema::{
+    Cell, Differences, RecordedEnvironment, RunResult, Status, Tool, Warning, Workload,
+};
 use super::stored_warnings;
 use super::sweeps::Sweep;
 use crate::runtime::measure::environment::Fact;
@@ -35,6 +37,8 @@ struct Stored<'a> {
     sweeps: Cow<'a, [Sweep]>,
     #[serde(default)]
     warnings: Vec<String>,
+    #[serde(default, skip_serializing_if = "Differences::is_empty")]
+    differences: Differences,
 }
 
 impl RunResult {
@@ -65,6 +69,7 @@ impl Serialize for RunResult {
             cells: Cow::Borrowed(&self.cells),
             sweeps: Cow::Borrowed(&self.sweeps),
             warnings: stored_warnings::texts(&self.warnings),
+            differences: self.differences.clone(),
         };
         stored.serialize(serializer)
     }
@@ -88,6 +93,7 @@ impl<'de> Deserialize<'de> for RunResult {
             cells: stored.cells.into_owned(),
             sweeps: stored.sweeps.into_owned(),
             warnings,
+            differences: stored.differences,
         })
     }
 }

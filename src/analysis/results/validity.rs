@@ -3,9 +3,16 @@
 use super::schema::{Cell, RunResult, Status};
 
 impl RunResult {
-    /// Returns whether every cell ran to completion with samples, and no record failed unless the
-    /// workload injects faults. `ackmark run` exits with status 3 otherwise.
+    /// Returns whether every cell ran to completion with samples, no record failed unless the
+    /// workload injects faults, and the run differed from its workload only in what was waived.
+    /// Otherwise `ackmark run` exits with status 3 or, for such a difference, with status 5.
     pub fn is_valid(&self) -> bool {
+        self.is_fully_measured() && self.differences.rule().unwaived().is_none()
+    }
+
+    /// Returns whether every cell ran to completion with samples, and no record failed unless the
+    /// workload injects faults.
+    pub(crate) fn is_fully_measured(&self) -> bool {
         let is_sound = |cell: &Cell| {
             let has_samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
             has_samples && (cell.errors.is_empty() || !self.workload.fault.is_empty())

@@ -39,6 +39,7 @@ use super::live::LiveArguments;
 use super::survey::flags::{self, NeedFlags};
 use super::survey::producer_file;
 use super::survey::producers::Inherited;
+use super::waive::WaiveFlag;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
@@ -67,6 +68,8 @@ pub struct DriveArguments {
     workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
+    #[command(flatten)]
+    waive: WaiveFlag,
     /// Directory for results, stored as OUT/NAME/TIME
     #[arg(long, value_name = "DIR", default_value = "results")]
     out: PathBuf,
@@ -177,8 +180,11 @@ impl DriveCommand<'_> {
     fn judge(&self) -> Result<Exit, Failure> {
         let DriveArguments { budget, access, topic, dry_run, .. } = self.arguments;
         let replication = topic.replication(&self.conduct.choice).map_err(Failure::unusable)?;
-        let mut inherited =
-            Inherited { threads: self.arguments.driver_threads, ..Inherited::default() };
+        let mut inherited = Inherited {
+            threads: self.arguments.driver_threads,
+            waivers: self.arguments.waive.names.clone(),
+            ..Inherited::default()
+        };
         let (servers, access) = access
             .resolve_taking(
                 producer_file::affects_load,
@@ -324,7 +330,9 @@ impl DriveCommand<'_> {
 
     fn run_workload(&self, file: &Path) -> Result<Exit, Failure> {
         let arguments = self.arguments;
-        let workload = arguments.overrides.read(file)?.0.for_running_cluster();
+        let mut workload = arguments.overrides.read(file)?.0.for_running_cluster();
+        workload.differences.waive(&arguments.waive.names);
+        workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
         topic::check_workload(&self.conduct.choice, &workload).map_err(Failure::unusable)?;
         let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
         check_resolvable(&servers)?;

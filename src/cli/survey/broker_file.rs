@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::broker_keys::BrokerKeys;
 use super::producer_file::read_codec;
 use crate::config::client_files::{self, Setting};
+use crate::config::difference::Difference;
 use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
 use crate::harness::deployment::kafka::UnstoredProperties;
@@ -55,7 +56,7 @@ const QUANTITIES: [&str; 9] = [
     ".threads",
     ".version",
 ];
-/// The maximum number of misspelt or unresolved tuning keys that the summary lists by name. Any
+/// The maximum number of misspelt tuning keys that the summary lists by name. Any
 /// others are only counted.
 const FAULTY_KEYS_SHOWN: usize = 3;
 
@@ -65,9 +66,11 @@ pub(super) struct BrokerFile {
     /// Tuning properties that Kafka gets but no result stores, because they may hold a secret, as a
     /// plug-in's key can.
     unstored: BTreeMap<String, Setting>,
-    /// The keys that were meant to tune the brokers, but are misspelt or have an unresolved
-    /// placeholder.
+    /// The keys that were meant to tune the brokers, but are misspelt. The user's own brokers
+    /// ignore them too.
     faulty: Vec<String>,
+    /// The tuning properties whose values are unknown, because of an unresolved placeholder.
+    differences: Vec<Difference>,
     notes: Vec<String>,
 }
 
@@ -98,9 +101,11 @@ impl BrokerFile {
             {
                 file.notes.push(format!("{origin}: unknown to this Kafka: did you mean {meant}?"));
                 file.faulty.extend(is_tuning(meant).then_some(key));
+            } else if value.contains("${") && is_tuning(&key) && Difference::is_name(&key) {
+                let cause = format!("{origin}: its ${{…}} is unresolved");
+                file.differences.push(Difference::new(key, cause, "write its value in the file"));
             } else if value.contains("${") && (key.contains('.') || key == "listeners") {
                 file.notes.push(format!("{origin}: not used: its ${{…}} is unresolved"));
-                file.faulty.extend(is_tuning(&key).then_some(key));
             } else if !is_tuning(&key) || value.is_empty() {
                 unused.insert(key, setting);
             } else if let Some(allowed) = known.refusal(&key, &setting.text()?) {
@@ -154,6 +159,13 @@ impl BrokerFile {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             self.tuning.insert(name.trim().to_owned(), value.trim().to_owned());
         }
+        let is_open = |open: &Difference| {
+            let is_set = |(property, key, _): &(&str, &str, &str)| {
+                *property == open.name() && settings.contains_key(*key)
+            };
+            !self.tuning.contains_key(open.name()) && !SHARED.iter().any(is_set)
+        };
+        need.setup.differences.extend(self.differences.iter().cloned().filter(is_open));
         self.follow_flushes(need, has_modes);
         let mut followed = Vec::new();
         for (property, key, unit) in SHARED {
@@ -362,13 +374,14 @@ mod tests {
         );
         let file =
             BrokerFile::read("f", settings("num.io.threads=${N} nun.io.treads=2"), &known).unwrap();
-        let expected = [
-            "f:1: num.io.threads: not used: its ${…} is unresolved",
-            "f:2: nun.io.treads: unknown to this Kafka: did you mean num.io.threads?",
-        ];
+        assert_eq!(
+            file.differences.iter().map(ToString::to_string).collect::<Vec<_>>(),
+            ["f:1: num.io.threads: its ${…} is unresolved; write its value in the file"]
+        );
+        let expected = ["f:2: nun.io.treads: unknown to this Kafka: did you mean num.io.threads?"];
         assert_eq!(
             (file.tuning.len(), file.faulty.len(), file.notes),
-            (0, 2, expected.map(String::from).into())
+            (0, 1, expected.map(String::from).into())
         );
         for value in ["0", "many", "2147483648"] {
             let error =

@@ -10,6 +10,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use super::producers::{Described, Inherited, ProducerFlags};
 use crate::cli::exit::Failure;
 use crate::cli::say;
+use crate::config::difference::Difference;
 use crate::config::units::{self, Scalar, duration_from_str};
 use crate::config::workload::Client;
 use crate::kafka::types::DurabilityMode;
@@ -166,6 +167,7 @@ impl NeedFlags {
         let producers =
             self.producers.describe(&mut settings, inherited).map_err(Failure::unusable)?;
         let need = self.need(system, producers)?;
+        need.iter().try_for_each(admit)?;
         let question = self.question().inspect(|question| say(question));
         let goal = need.as_ref().map_or(Ok(None), |need| self.goal(need))?;
         Ok(Options { need, goal, settings, question, ..Options::default() })
@@ -244,16 +246,22 @@ impl NeedFlags {
 
     fn need(&self, system: System, producers: Described) -> Result<Option<Need>, Failure> {
         let Described { acks, linger, mut setup } = producers;
+        setup.producers.has_java_defaults &= system.profile().has_own_brokers;
         let samples = setup.producers.samples.as_ref();
         let record_bytes =
             samples.map_or(self.record_bytes.into(), |samples| samples.mean_bytes() as f64);
         if let Some(most) =
             setup.producers.request_bytes_max.filter(|most| record_bytes > *most as f64)
         {
-            say(&format!(
-                "Your producers would refuse records of {record_bytes} B: their requests are limited to {most} B."
-            ));
-            setup.unapplied.push(format!("the limit of {most} B on a record"));
+            let key = match setup.producers.client {
+                Client::Java => "max.request.size",
+                Client::Librdkafka => "message.max.bytes",
+            };
+            let cause = format!(
+                "{key} = {most}: your producers would refuse records of {record_bytes} B, which \
+                 the test's producers send"
+            );
+            setup.differences.extend([Difference::new(key, cause, "use smaller records")]);
         }
         let bytes_per_s = match self.need {
             None => return Ok(None),
@@ -280,9 +288,14 @@ impl NeedFlags {
 }
 
 impl TuningFlags {
-    pub(super) fn options(&self, need: &NeedFlags, system: System) -> Result<Options, Failure> {
+    pub(super) fn options(
+        &self,
+        need: &NeedFlags,
+        system: System,
+        waivers: &[String],
+    ) -> Result<Options, Failure> {
         let threads = if system == System::Ackmark { None } else { self.driver_threads };
-        let inherited = Inherited { threads, ..Inherited::default() };
+        let inherited = Inherited { threads, waivers: waivers.to_vec(), ..Inherited::default() };
         Ok(Options {
             sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
             write_bytes_max: self.max_write,
@@ -290,6 +303,11 @@ impl TuningFlags {
             ..need.options(system, self.set.iter().cloned().collect(), inherited)?
         })
     }
+}
+
+/// Refuses a `need` whose producers or brokers the test cannot imitate.
+pub(super) fn admit(need: &Need) -> Result<(), Failure> {
+    need.setup.differences.admit().map_err(|refusal| Failure::usage(&refusal))
 }
 
 fn scalar(text: &str) -> Scalar {

@@ -19,6 +19,7 @@ use clap::Args;
 use self::flags::{NeedFlags, TuningFlags};
 use self::kafka::KafkaFlags;
 use super::exit::{Exit, Failure};
+use super::waive::WaiveFlag;
 use super::{directories, print, run, say, signals};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
@@ -68,6 +69,8 @@ pub struct SurveyArguments {
     /// Print the plan without writing anything: CPUs per role, sizes, bytes and time
     #[arg(long, conflicts_with = "hosts")]
     dry_run: bool,
+    #[command(flatten)]
+    waive: WaiveFlag,
     #[command(flatten)]
     need: NeedFlags,
     #[command(flatten)]
@@ -167,7 +170,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
     let earlier =
         rates_from.as_ref().map(|path| Record::load(path).map(|record| (path.clone(), record)));
-    let options = tuning.options(need, arguments.kafka.system)?;
+    let options = tuning.options(need, arguments.kafka.system, &arguments.waive.names)?;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if hosts.is_some() && !directories.is_empty() {
@@ -181,6 +184,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);
     let mut options = Options { hosts, ..options };
     arguments.kafka.apply(&mut options, need.has_durability())?;
+    options.need.iter().try_for_each(flags::admit)?;
     Ok(Request {
         directories: match options.hosts {
             Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],

@@ -1,20 +1,22 @@
 //! Applies a producer's configuration, with the keys of the Java client or librdkafka, to the
 //! producers that send the load of `--need`.
 //!
-//! A value that cannot be applied is reported but is not an error, since the file may have been
-//! passed only for its login. The exception is an application's log or framework file (such as
-//! Spring Boot's) from which a value cannot be determined, which is refused.
+//! A value that cannot be applied is a [`Difference`] if it can change the verdict, and otherwise a
+//! note. An application's log or framework file (such as Spring Boot's) from which a value cannot
+//! be determined is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use crate::config::client_files::{Application, ClientFile, SEE_LOG, Setting, dotted};
+use crate::config::difference::{Difference, Differences};
 use crate::config::secrets::NO_KEY;
 use crate::config::setup::keys::{self, Role};
 use crate::config::setup::producers::{
     IN_FLIGHT_MAX, JAVA_IN_FLIGHT, JAVA_LINGER, LIBRDKAFKA_BATCH_BYTES, Producers,
 };
+use crate::config::setup::unmodelled::{self, Effect, ProducerLimit, TRANSACTIONS};
 use crate::config::spelling;
 use crate::config::units::{self, Scalar};
 use crate::config::workload::{Client, Codec, STICKY_MS_MAX};
@@ -30,9 +32,6 @@ const LINGER_MS_MAX: f64 = i32::MAX as f64;
 /// value is left out.
 const SHOWN_VALUE_BYTES_MAX: usize = 24;
 
-/// A producer timeout of at least this many milliseconds cannot change the verdict, so it is not
-/// reported as unapplied. A load that waits this long is abandoned and fails anyway.
-const HARMLESS_TIMEOUT_MS: u64 = 30_000;
 const INT_MAX: u64 = i32::MAX as u64;
 
 const NOT_PASSED_ON: &str = "the framework does not pass it to its producers";
@@ -97,15 +96,19 @@ pub(super) struct ProducerChoices {
     pub(super) acks: Option<&'static str>,
     pub(super) linger: Option<Duration>,
     pub(super) codec: Option<Codec>,
+    /// Whether `--set` chose a partitioner, which then overrides that of the file.
+    pub(super) has_partitioner: bool,
     pub(super) producers: Producers,
 }
 
 #[derive(Default)]
 pub(super) struct ProducerFile {
     pub(super) settings: BTreeMap<String, Setting>,
-    /// The settings that were not applied, in the short form for the summary. `notes` gives each
-    /// with its line and the reason.
+    /// The settings that were not applied but are not among `differences`, in the short form for
+    /// the summary. `notes` gives each with its line and the reason.
     pub(super) unapplied: Vec<String>,
+    pub(super) differences: Differences,
+    pub(super) limits: Vec<ProducerLimit>,
     pub(super) notes: Vec<String>,
     /// Whether the settings come from an application's log or a framework's file.
     pub(super) is_of_application: bool,
@@ -155,6 +158,8 @@ impl ProducerFile {
         ProducerFile {
             settings,
             unapplied,
+            differences: Differences::default(),
+            limits: Vec::new(),
             notes,
             is_of_application,
             has_own_tuning,
@@ -168,9 +173,11 @@ impl ProducerFile {
     /// Fills the values that the flags left unset in `choices` from the file, and then from the
     /// client library's defaults where those differ from the load generator's.
     pub(super) fn complete(&mut self, choices: &mut ProducerChoices) {
-        let ProducerChoices { acks, linger, codec, producers } = choices;
+        let ProducerChoices { acks, linger, codec, has_partitioner, producers } = choices;
+        let has_acks_flag = acks.is_some();
         if acks.is_none() && self.is(ACKS, "0") {
-            self.report_unapplied(ACKS, "a verdict measures acknowledgements, so acks=1 is used");
+            let instead = "a verdict measures acknowledgements, so the test uses acks=1";
+            self.report_difference(ACKS, ACKS, instead, "pass --acks 1");
             *acks = Some("1");
         }
         self.read(ACKS, acks, read_acks);
@@ -179,6 +186,7 @@ impl ProducerFile {
             _ => Err("must be a number of milliseconds".to_owned()),
         });
         self.read("compression.type", codec, read_codec);
+        producers.compression = codec.unwrap_or_default();
         self.read(BATCH_SIZE, &mut producers.batch_bytes, |text| whole(text, 0..=INT_MAX));
         let has_window = self.read(IN_FLIGHT, &mut producers.in_flight, |text| {
             whole(text, 1..=INT_MAX).map(|count| IN_FLIGHT_MAX.min(count as u32))
@@ -190,6 +198,10 @@ impl ProducerFile {
         let is_excluded = retries == Some(0)
             || *acks == Some("1")
             || (has_window && producers.in_flight > Some(JAVA_IN_FLIGHT));
+        // `--acks 1` overrides the file's idempotence.
+        if has_acks_flag && *acks == Some("1") {
+            producers.idempotent.get_or_insert(false);
+        }
         self.read(IDEMPOTENCE, &mut producers.idempotent, |text| {
             match units::choice(&[("true", true), ("false", false)])(&Scalar::Text(
                 text.to_owned(),
@@ -211,7 +223,7 @@ impl ProducerFile {
             }
         }
         self.limit_batch(&mut producers.batch_bytes);
-        self.report_unapplied_keys(producers);
+        self.report_unapplied_keys(producers, *has_partitioner);
         if self.has_foreign_keys {
             self.notes.push(format!("If your code configures the producers too, {SEE_LOG}."));
         }
@@ -255,12 +267,16 @@ impl ProducerFile {
         });
     }
 
-    /// Reports every remaining key that was not applied and could change the verdict.
-    fn report_unapplied_keys(&mut self, producers: &Producers) {
+    /// Reports every remaining key that was not applied.
+    fn report_unapplied_keys(&mut self, producers: &Producers, has_partitioner: bool) {
         let client = producers.client;
         for (name, Setting { value, .. }) in self.settings.clone() {
-            let is_long =
-                |ms: u64| ms >= HARMLESS_TIMEOUT_MS || (ms == 0 && client == Client::Librdkafka);
+            let guarantee =
+                GUARANTEES.iter().find(|(key, plain)| name.ends_with(key) && value != *plain);
+            if let Some((key, _)) = guarantee {
+                self.report_effect(&name, key, TRANSACTIONS);
+                continue;
+            }
             let reason = match client.key(&name).or(keys::find(&name)) {
                 _ if name == CLIENT_ID && producers.client_id.is_some() => continue,
                 _ if name == CLIENT_ID => {
@@ -268,22 +284,17 @@ impl ProducerFile {
                 }
                 Some(key) if value.eq_ignore_ascii_case(key.default) => continue,
                 Some(key) => match key.role {
-                    Role::Applied if client.key(&name).is_none() => {
+                    Role::Harmless | Role::Connection => continue,
+                    _ if client.key(&name).is_none() => {
                         format!("{} has no such key; --client names the library", client.label())
                     }
-                    Role::Unmodelled => "the test uses the client's default instead".to_owned(),
-                    Role::Timeout if !value.parse().is_ok_and(is_long) => {
-                        "the test's producers wait longer; use --p99 to limit the latency"
-                            .to_owned()
+                    Role::Applied => continue,
+                    Role::Unmodelled | Role::Timeout => {
+                        let effect = unmodelled::effect(&name, &value, producers, has_partitioner);
+                        self.report_effect(&name, &name, effect);
+                        continue;
                     }
-                    _ => continue,
                 },
-                None if GUARANTEES
-                    .iter()
-                    .any(|(key, plain)| name.ends_with(key) && value != *plain) =>
-                {
-                    "the test's producers do not use transactions".to_owned()
-                }
                 None => match intended_key(&name) {
                     Some(known) if self.has_from_application(&name) && self.is(known, &value) => {
                         continue;
@@ -311,7 +322,8 @@ impl ProducerFile {
             return;
         }
         if *batch_bytes > Some(*BATCH_BYTES.end()) {
-            self.report_unapplied(BATCH_SIZE, "the maximum, 1MiB, is used instead");
+            let instead = "the test's batches have at most 1MiB";
+            self.report_difference(BATCH_SIZE, BATCH_SIZE, instead, "pass --batch-size 1MiB");
         }
         *batch_bytes =
             batch_bytes.map(|bytes| bytes.clamp(*BATCH_BYTES.start(), *BATCH_BYTES.end()));
@@ -341,15 +353,15 @@ impl ProducerFile {
             return false;
         }
         let Setting { origin, value, doubt, default_of, .. } = setting;
+        let flag = FLAGS.iter().find(|(key, _)| *key == name).map(|(_, flag)| flag);
         // These are the placeholder marks of config providers, Spring expressions, Maven and
         // template engines.
         let is_unresolved = self.has_from_application(name)
             && ["${", "#{", "@", "{{"].iter().any(|mark| value.contains(mark));
         if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
-            let flag = FLAGS.iter().find(|(key, _)| *key == name);
             let advice = match (flag, self.is_log) {
-                (Some((_, flag)), true) => format!("pass {flag}"),
-                (Some((_, flag)), false) => format!("pass {flag}, or {SEE_LOG}"),
+                (Some(flag), true) => format!("pass {flag}"),
+                (Some(flag), false) => format!("pass {flag}, or {SEE_LOG}"),
                 (None, true) => "correct that line".to_owned(),
                 (None, false) => SEE_LOG.to_owned(),
             };
@@ -361,22 +373,45 @@ impl ProducerFile {
         }));
         match parse(&setting.value) {
             Ok(value) => *chosen = Some(value),
-            Err(_) if setting.value.contains("${") => self.report_unapplied(name, UNRESOLVED),
-            Err(allowed) => self.report_unapplied(name, &allowed),
+            Err(allowed) => {
+                let problem = if setting.value.contains("${") { UNRESOLVED } else { &allowed };
+                let or_flag = flag.map(|flag| format!(", or pass {flag}")).unwrap_or_default();
+                self.report_difference(name, name, problem, &format!("correct it{or_flag}"));
+            }
         }
         chosen.is_some()
     }
 
-    /// Records that the setting `name` was not applied, and why. The value is shown only for a
-    /// known key outside the connection settings, since any other may hold a secret.
+    /// Records the `effect` of leaving out the setting `name`, whose key without any prefix is `key`.
+    fn report_effect(&mut self, name: &str, key: &str, effect: Effect) {
+        match effect {
+            Effect::None => {}
+            Effect::Note(reason) => self.report_unapplied(name, reason),
+            Effect::Limit(limit) => {
+                self.report_unapplied(name, "the verdict is inconclusive if the run reaches it");
+                self.limits.push(limit);
+            }
+            Effect::Difference { instead, remedy } => {
+                self.report_difference(name, key, instead, remedy);
+            }
+        }
+    }
+
+    /// Records that the setting `name` can change the verdict but cannot be applied. `--waive` takes
+    /// `key` for it.
+    fn report_difference(&mut self, name: &str, key: &str, problem: &str, remedy: &str) {
+        let Some(setting) = self.settings.get(name) else { return };
+        let subject =
+            if name.ends_with(".id") { setting.origin.clone() } else { subject(name, setting) };
+        self.differences.extend([Difference::new(key, format!("{subject}: {problem}"), remedy)]);
+    }
+
+    /// Notes that the setting `name` was not applied, and why.
     fn report_unapplied(&mut self, name: &str, reason: &str) {
         let Some(setting) = self.settings.get(name) else { return };
-        let is_public = keys::find(name).is_some_and(|key| key.role != Role::Connection)
-            || GUARANTEES.iter().any(|(key, _)| *key == name);
-        let subject = if is_public { setting.quoted() } else { setting.origin.clone() };
-        self.notes.push(format!("{subject}: not used: {reason}"));
+        self.notes.push(format!("{}: not used: {reason}", subject(name, setting)));
         let written = setting.shown_key().unwrap_or(NO_KEY).escape_debug();
-        let shown = setting.shown_value().filter(|_| is_public && !name.ends_with(".id"));
+        let shown = setting.shown_value().filter(|_| is_public(name) && !name.ends_with(".id"));
         self.unapplied.push(match shown {
             Some(value) if (1..=SHOWN_VALUE_BYTES_MAX).contains(&value.len()) => {
                 format!("{written}={value}")
@@ -384,6 +419,18 @@ impl ProducerFile {
             _ => written.to_string(),
         });
     }
+}
+
+/// Returns whether the value of the key `name` may be shown. That of an unknown key or of a
+/// connection setting may be a secret.
+fn is_public(name: &str) -> bool {
+    keys::find(name).is_some_and(|key| key.role != Role::Connection)
+        || GUARANTEES.iter().any(|(key, _)| *key == name)
+}
+
+/// Returns the start of a message about `setting`, whose key is `name`.
+fn subject(name: &str, setting: &Setting) -> String {
+    if is_public(name) { setting.quoted() } else { setting.origin.clone() }
 }
 
 fn whole(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
@@ -425,11 +472,24 @@ pub(super) mod tests {
         (choices, file)
     }
 
+    /// Returns the names that waive the differences of `file`.
+    fn waivable(file: &ProducerFile) -> String {
+        let refusal = file.differences.admit().err().map(|refusal| refusal.to_string());
+        refusal.and_then(|text| Some(text.rsplit_once(' ')?.1.to_owned())).unwrap_or_default()
+    }
+
+    #[test]
+    fn acks_from_a_flag_switch_the_files_idempotence_off() {
+        let flags = ProducerChoices { acks: Some("1"), ..ProducerChoices::default() };
+        let (choices, file) = read("acks=all enable.idempotence=true", flags);
+        assert_eq!((choices.producers.idempotent, waivable(&file).as_str()), (Some(false), ""));
+    }
+
     #[test]
     fn the_file_gives_what_the_flags_leave_open() {
         let text =
             "acks=-1 batch.size=0 queue.buffering.max.ms=0.5 compression.type=LZ4 max.in.flight=9";
-        let (ProducerChoices { acks, linger, codec, producers }, file) =
+        let (ProducerChoices { acks, linger, codec, producers, .. }, file) =
             read(text, ProducerChoices::default());
         assert_eq!(
             (acks, linger, codec),
@@ -457,8 +517,14 @@ pub(super) mod tests {
         let named = "acks=0 linger.ms=${L} compression.type=brotli enable.idempotence=true batch.size=9999999 client.id";
         let (choices, file) =
             read(&format!("{named}=orders max.request.size=1048576"), ProducerChoices::default());
-        assert_eq!(file.unapplied.join(" "), named);
-        assert_eq!(file.notes[1], "f:2: linger.ms = ${L}: not used: its placeholder is unresolved");
+        assert_eq!(file.unapplied, ["client.id"]);
+        assert_eq!(
+            waivable(&file),
+            "acks,linger.ms,compression.type,enable.idempotence,batch.size"
+        );
+        let line =
+            "f:2: linger.ms = ${L}: its placeholder is unresolved; correct it, or pass --linger";
+        assert!(file.differences.admit().unwrap_err().to_string().contains(line));
         let nearest = Producers {
             batch_bytes: Some(1 << 20),
             idempotent: Some(false),
@@ -476,7 +542,10 @@ pub(super) mod tests {
                 choices.producers.client = client;
                 let mut file = ProducerFile { settings, ..ProducerFile::default() };
                 file.complete(&mut choices);
-                (format!("{choices:?}"), file.unapplied.len())
+                (
+                    format!("{choices:?}"),
+                    file.unapplied.len() + usize::from(!waivable(&file).is_empty()),
+                )
             };
             let (plain, _) = completed(BTreeMap::new());
             for key in client.keys() {
@@ -500,8 +569,10 @@ pub(super) mod tests {
 
     #[test]
     fn a_key_that_only_resembles_a_producers_is_named_without_its_value() {
-        let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9 processing.guarantee=exactly_once_v2";
-        let (choices, file) = read(text, ProducerChoices::default());
+        let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9";
+        let all = format!("{text} app.processing.guarantee=exactly_once_v2");
+        let (choices, file) = read(&all, ProducerChoices::default());
+        assert_eq!(waivable(&file), "processing.guarantee");
         assert_eq!(
             (file.unapplied.join(" ").as_str(), choices.linger),
             (text.replace("=9", "").as_str(), None)
@@ -550,7 +621,7 @@ pub(super) mod tests {
         let mut choices = ProducerChoices::default();
         file.complete(&mut choices);
         assert_eq!((choices.acks, choices.linger), (Some("1"), Some(Duration::from_millis(7))));
-        assert_eq!((file.refusal, file.unapplied.len()), (None, 1));
+        assert_eq!((waivable(&file).as_str(), &file.refusal), (BATCH_SIZE, &None));
     }
 
     #[test]

@@ -69,6 +69,8 @@ pub(in crate::cli) struct Inherited {
     pub(in crate::cli) threads: Option<u8>,
     /// The producer settings that were found in `--command-config`.
     pub(in crate::cli) properties: ClientFile,
+    /// The names that were passed to `--waive`.
+    pub(in crate::cli) waivers: Vec<String>,
 }
 
 /// The description of the producers for `--need`, after the flags and the files have been merged.
@@ -116,19 +118,26 @@ impl ProducerFlags {
             settings.remove("buffer_bytes");
         }
         let linger = settings::duration(settings, "linger");
-        let mut choices =
-            ProducerChoices { acks: self.acks, linger, codec: self.compression, producers };
+        let mut choices = ProducerChoices {
+            acks: self.acks,
+            linger,
+            codec: self.compression,
+            has_partitioner: settings.contains_key("partitioner"),
+            producers,
+        };
 
         let (client, mut file) = self.file(inherited.properties)?;
         choices.producers.are_of_application = file.is_of_application;
         choices.producers.has_file = client.is_some() || !file.settings.is_empty();
         choices.producers.client = self.client.or(client).unwrap_or_default();
+        choices.producers.has_java_defaults = choices.producers.client == Client::Java
+            && (self.producer_config.is_some() || self.client.is_some());
         file.complete(&mut choices);
         if let Some(refusal) = file.refusal {
             return Err(refusal);
         }
-        let producers =
-            Producers { compression: choices.codec.unwrap_or_default(), ..choices.producers };
+        let producers = choices.producers;
+        file.differences.waive(&inherited.waivers);
         file.notes.extend(few_samples(&producers));
         file.notes.extend(packed_samples(&producers));
         let untuned_file = self.producer_config.as_ref().filter(|_| !file.has_own_tuning);
@@ -138,6 +147,8 @@ impl ProducerFlags {
             producers,
             flushing: None,
             unapplied: file.unapplied,
+            differences: file.differences,
+            limits: file.limits,
             uses_defaults: untuned_file.is_some(),
         };
         Ok(Described { acks: choices.acks.unwrap_or("all"), linger: choices.linger, setup })

@@ -7,12 +7,15 @@
 pub(crate) mod brokers;
 pub(crate) mod keys;
 pub(crate) mod producers;
+pub(crate) mod unmodelled;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::brokers::Flushing;
 use self::producers::Producers;
+use self::unmodelled::ProducerLimit;
+use super::difference::Differences;
 
 /// The message that follows the name of a `--producer-config` file if none of the file's keys is
 /// one that ackmark applies to its producers (see [`Setup::uses_defaults`]).
@@ -25,8 +28,14 @@ pub(crate) struct Setup {
     pub(crate) producers: Producers,
     /// The brokers' flush thresholds, if they sync periodically but not after every record.
     pub(crate) flushing: Option<Flushing>,
-    /// The properties that would change the verdict, but could not be applied as given.
+    /// The properties that were not applied, other than those in `differences`.
     pub(crate) unapplied: Vec<String>,
+    /// The properties that can change the verdict but cannot be applied, and the user's waivers.
+    #[serde(skip_serializing_if = "Differences::is_empty")]
+    pub(crate) differences: Differences,
+    /// The producers' timeouts and queue limits. A run that reaches one is inconclusive.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) limits: Vec<ProducerLimit>,
     /// Whether `--producer-config` named a file without a key that a verdict applies, such as an empty one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) uses_defaults: bool,

@@ -43,6 +43,10 @@ pub(crate) struct Producers {
     /// Whether that file was an application's log, or a Spring Boot or Kafka Connect file.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) are_of_application: bool,
+    /// Whether producers for ackmark's own brokers have the Java client's defaults instead of those
+    /// that a survey chooses, because the user described Java producers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_java_defaults: bool,
     pub(crate) count: Option<u32>,
     /// Whether `count` came from `--driver-threads`.
     pub(crate) is_one_per_thread: bool,

@@ -51,6 +51,7 @@ pub use target::{Link, Role, Target};
 use std::path::Path;
 use std::time::Duration;
 
+use super::difference::Differences;
 use super::keys::defaults;
 use super::{ConfigError, files, read};
 use crate::kafka::types::Engine;
@@ -77,6 +78,8 @@ pub struct Workload {
     pub names_engine: bool,
     /// What readers of the results must know about the settings.
     pub notes: Vec<Note>,
+    /// What the workload's file asks for but the run cannot do, and which of that the user accepts.
+    pub differences: Differences,
 }
 
 impl Workload {

@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::Spanned;
 
+use crate::config::difference::Differences;
 use crate::config::keys::defaults;
 use crate::config::keys::rebalance::group::{Group, OffsetsTopic};
 use crate::config::keys::rebalance::varied::Varied;
@@ -118,7 +119,9 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         (group.is_some(), matrix.replications.iter().any(|replication| replication.has_store()));
     let faults = fault::faults(&source, of_nodes, (&cluster, &load), premises)?;
     let (names_engine, notes) = (is_set("engine"), Vec::new());
-    let mut workload = Workload { name, cluster, load, matrix, faults, group, names_engine, notes };
+    let differences = Differences::default();
+    let mut workload =
+        Workload { name, cluster, load, matrix, faults, group, names_engine, notes, differences };
     kafka::apply_defaults(&mut workload, |key| match key.split_once('.') {
         Some(("load", key)) => raw.load.get(key).is_some(),
         Some((_, key)) => raw.cluster.get(key).is_some(),

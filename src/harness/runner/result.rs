@@ -291,6 +291,7 @@ impl Measurements {
             sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),
             cells,
             warnings: Vec::new(),
+            differences: workload.differences.clone(),
         };
         result.add_warnings(warnings);
         result

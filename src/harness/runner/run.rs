@@ -37,7 +37,7 @@ use super::load::slices::{Method, Slices};
 use super::observe::devices;
 use super::observe::floors::RunFloors;
 use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
-use super::plan::{engines, space};
+use super::plan::{differences, engines, space};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Measurements, Origin};
@@ -166,6 +166,7 @@ pub(crate) fn run_on(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
+    settings.workload.differences.admit().map_err(UnfitError::from)?;
     let hosts = connect(settings, stop, progress)?;
     let hosts = hosts.as_ref();
     let mut fitted = space::with_retention(settings, hosts, progress);
@@ -190,6 +191,15 @@ pub(crate) fn run_on(
     if let Some(note) = engines::resolve(&mut fitted.workload, hosts, external) {
         progress.note(&note);
     }
+    if let Some(external) = external {
+        subject::check_factors(&fitted.workload, external)?;
+        let mut found = differences::of_topics(&fitted.workload, external);
+        if unbroken.is_none() {
+            found.extend(differences::of_brokers(&fitted.workload, external));
+        }
+        fitted.workload.differences.extend(found);
+        fitted.workload.differences.admit().map_err(UnfitError::from)?;
+    }
     let settings = &fitted;
     let workload = &settings.workload;
     let origin = Origin {
@@ -206,7 +216,6 @@ pub(crate) fn run_on(
             run_in_folder(settings, (launch, hosts), stop, progress, &mut measurements)?
         }
         Target::External(external) => {
-            subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
             // Report the topic settings that the cluster rejected. A verdict (`--need`), which
             // sets `unbroken`, needs no ackmark-specific setting, so it reports them only if a
@@ -231,6 +240,10 @@ pub(crate) fn run_on(
         measurements.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
     if let Some(cluster) = cluster {
         result.environment.cluster = cluster;
+    }
+    if let Some(external) = external {
+        let found = differences::of_result(&result, external, unbroken.is_some());
+        result.differences.extend(found);
     }
     if let Some(hosts) = hosts {
         remote::describe(&mut result, hosts, &environment, &workload.cluster);

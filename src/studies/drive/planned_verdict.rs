@@ -124,6 +124,7 @@ impl PlannedVerdict {
             Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
         let text = Part::Need.toml(&record, &site, 1);
         let mut workload = Workload::from_text(Path::new("drive"), &text)?;
+        workload.differences.merge(&need.setup.differences);
         if record.cluster.as_ref().is_some_and(|cluster| cluster.given_topic.is_some()) {
             workload.cluster.retention_bytes = None;
         }

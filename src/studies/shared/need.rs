@@ -133,14 +133,20 @@ impl Need {
         self.durability.len() * if self.system.profile().has_control { 2 } else { 1 }
     }
 
+    /// Returns whether the producers' unset settings are the defaults of Kafka's Java client. If
+    /// not, the survey chooses them to suit ackmark's brokers.
+    pub(crate) fn has_java_defaults(&self) -> bool {
+        !self.system.profile().has_own_brokers || self.setup.producers.has_java_defaults
+    }
+
     /// Returns the producers' linger. Unless the user set it, this is the Java producer's default
-    /// or, on ackmark's brokers, at most a tenth of the latency limit.
+    /// or, if the survey chooses it, at most a tenth of the latency limit.
     pub(crate) fn linger(&self) -> Duration {
         let most = self.limit_ms().map_or(LINGER, |ms| {
             Duration::from_secs_f64(ms / (1e3 * LINGERS_PER_LIMIT)).min(LINGER)
         });
         let own = if self.records_per_s() > UNBATCHED_PER_S_MAX { most } else { Duration::ZERO };
-        let default = if self.system.profile().has_own_brokers { own } else { JAVA_LINGER };
+        let default = if self.has_java_defaults() { JAVA_LINGER } else { own };
         self.linger_us.map_or(default, Duration::from_micros)
     }
 
@@ -166,8 +172,7 @@ impl Need {
     /// Returns the batches per second that the load would make if every batch were full and
     /// uncompressed.
     pub(crate) fn batches_per_s(&self) -> f64 {
-        let default =
-            if self.system.profile().has_own_brokers { BATCH_BYTES } else { JAVA_BATCH_BYTES };
+        let default = if self.has_java_defaults() { JAVA_BATCH_BYTES } else { BATCH_BYTES };
         let records_max =
             self.setup.producers.batch_records_max.map_or(f64::MAX, |count| count.max(1) as f64);
         let room = self.setup.producers.batch_bytes.unwrap_or(default) as f64 - BATCH_HEADER_BYTES;

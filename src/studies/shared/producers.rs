@@ -123,6 +123,9 @@ pub(crate) fn continue_series(record: &Record, result: &mut RunResult) {
     if record.need.as_ref().is_some_and(|need| need.setup.producers.are_of_application) {
         result.mark_application_settings();
     }
+    if record.need.as_ref().is_some_and(|need| need.setup.producers.has_java_defaults) {
+        result.mark_java_defaults();
+    }
     if let Some(producers) = record.need.as_ref().map(|need| &need.setup.producers)
         && (producers.count.is_none() || producers.is_one_per_thread)
         && result.workload.load.get("producers").is_some_and(|count| *count != 0)

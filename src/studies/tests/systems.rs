@@ -14,6 +14,7 @@ use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::Cause;
 use crate::analysis::results::steady::SteadyWindow;
 use crate::config::setup::brokers::Flushing;
+use crate::config::setup::unmodelled::{self, Effect};
 use crate::config::workload::{Partitioner, Workload};
 use crate::kafka::types::DurabilityMode::PageCacheFlush;
 use crate::kafka::types::SystemKind;
@@ -110,6 +111,43 @@ fn kafka_and_its_control_get_the_java_producers_defaults_and_equal_segments() {
         assert_eq!((load.batch_bytes, load.linger.as_millis(), load.in_flight_max), (16_384, 5, 5));
         assert!(load.idempotent && load.partitioner == Partitioner::Sticky);
     }
+}
+
+#[test]
+fn the_users_java_producers_keep_their_defaults_on_ackmarks_brokers() {
+    let mut record = verdict("fsync", 0, 1).record;
+    let site =
+        Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
+    for has_java_defaults in [false, true] {
+        record.need.as_mut().unwrap().setup.producers.has_java_defaults = has_java_defaults;
+        let text = Part::Need.toml(&record, &site, 1);
+        let load = Workload::from_text(Path::new("w"), &text).unwrap().load;
+        let settings = (load.batch_bytes, load.linger.as_millis(), load.in_flight_max);
+        assert_eq!(settings == (16_384, 5, 5) && load.idempotent, has_java_defaults, "{text}");
+    }
+}
+
+#[test]
+fn a_producers_timeout_makes_a_verdict_inconclusive_only_if_the_run_reaches_it() {
+    let judged = |timeout_ms: &str, waivers: &[String]| {
+        let mut survey = verdict("fsync", 5, 1);
+        let setup = &mut survey.record.need.as_mut().unwrap().setup;
+        let effect = unmodelled::effect("delivery.timeout.ms", timeout_ms, &setup.producers, false);
+        let Effect::Limit(limit) = effect else { panic!("{effect:?}") };
+        setup.limits.push(limit);
+        setup.differences.waive(waivers);
+        survey.results[0].cells[0].repeats[0].acknowledged.max_ns = Some(5_000_000);
+        unwrapped(&printed_summary(&survey))
+    };
+    let waivers = ["delivery.timeout.ms".to_owned()];
+    let unreached = judged("6", &waivers);
+    assert!(unreached.starts_with("HOLDS") && !unreached.contains("waived"), "{unreached}");
+    let reached = judged("4", &[]);
+    assert!(reached.starts_with("INCONCLUSIVE"), "{reached}");
+    assert!(reached.contains("--waive delivery.timeout.ms"), "{reached}");
+    let waived = judged("4", &waivers);
+    let (headline, _) = waived.split_once(" (waived: delivery.timeout.ms).").unwrap();
+    assert!(headline.starts_with("HOLDS") && !headline.contains(". "), "{waived}");
 }
 
 #[test]

@@ -430,6 +430,7 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         "windows",
         "lateness",
         "fetch_cycle",
+        "differences",
         "evidence",
         "outcome",
         "shortfall",

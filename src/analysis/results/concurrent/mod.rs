@@ -30,6 +30,7 @@ pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResul
         warnings: warning::distinct(runs.iter().flat_map(|run| &run.warnings)),
         ..busiest.clone()
     };
+    runs.iter().for_each(|run| whole.differences.merge(&run.differences));
     for key in ["producers", "threads"] {
         let counts = runs.iter().filter_map(|run| run.workload.load.get(key)?.as_u64());
         whole.workload.load.insert(key.to_owned(), counts.sum::<u64>().into());

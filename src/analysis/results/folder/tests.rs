@@ -37,6 +37,7 @@ fn result() -> RunResult {
         sweeps: Vec::new(),
         cells: Vec::new(),
         warnings: vec![Warning::background("w")],
+        differences: schema::Differences::default(),
     }
 }
 

@@ -15,6 +15,7 @@ mod latency;
 mod repeat;
 
 pub use super::warnings::CellWarning;
+pub use crate::config::difference::Differences;
 pub use crate::config::keys::replication::factors::Factors;
 pub use crate::runtime::measure::environment::{DataDirectory, Fact, RecordedEnvironment};
 pub use crate::runtime::measure::warning::Warning;
@@ -87,6 +88,9 @@ pub struct RunResult {
     #[serde(default)]
     #[schemars(with = "Vec<String>")]
     pub warnings: Vec<Warning>,
+    /// The ways in which the run differed from its workload, and those of them that were waived.
+    #[serde(default, skip_serializing_if = "Differences::is_empty")]
+    pub differences: Differences,
 }
 
 impl RunResult {

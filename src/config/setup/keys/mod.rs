@@ -95,13 +95,13 @@ mod tests {
                 (Role::Applied, "These keys are applied to the load"),
                 (
                     Role::Unmodelled,
-                    "These keys are not applied. The verdict's summary names those that your \
-                     configuration changes",
+                    "These keys are not applied. A value that can change the verdict is \
+                     [refused](producers.md#settings-that-are-not-applied)",
                 ),
                 (
                     Role::Timeout,
-                    "These timeouts are not applied. The verdict's summary names those that your \
-                     configuration sets below 30 s",
+                    "These timeouts are not applied. The verdict is inconclusive if the run \
+                     reaches one that your configuration sets",
                 ),
                 (Role::Harmless, "These keys are ignored, because they do not affect the load"),
                 (

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cluster::object_storage::StoreError;
+use crate::config::difference::Refusal;
 use crate::config::hosts::HostFile;
 use crate::config::workload::{Fault, Workload};
 use crate::harness::deployment::external::External;
@@ -20,9 +21,9 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::run_topics::RunTopics;
 use crate::runtime::engine::uring;
-use crate::runtime::measure::warning::{Severity, Warning};
+use crate::runtime::measure::warning::Warning;
 
-use super::cell;
+use super::{cell, differences};
 
 /// The system under test.
 #[derive(Clone, Debug)]
@@ -56,6 +57,9 @@ pub struct LaunchOptions {
 /// The reason why a workload cannot run on the system under test.
 #[derive(Debug, thiserror::Error)]
 pub enum UnfitError {
+    /// The run would not do what the workload asks for.
+    #[error(transparent)]
+    Differs(#[from] Refusal),
     /// The data directory is too small.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
@@ -311,23 +315,20 @@ pub(crate) fn probe_external(
 }
 
 /// Checks that the cluster supports every topic setting for which the workload's matrix lists
-/// several values.
+/// several values, and those that the cells' labels promise.
 ///
 /// # Errors
-/// [`UnfitError::Untold`].
+/// [`UnfitError::Untold`], [`UnfitError::Differs`].
 pub(crate) fn check_factors(workload: &Workload, external: &External) -> Result<(), UnfitError> {
     let matrix = &workload.matrix;
-    for (key, setting, count) in [
-        ("hwm_gate", cell::HWM_GATE, matrix.hwm_gates.len()),
-        ("isr_wait", cell::ISR_WAIT, matrix.isr_waits.len()),
-        ("isr_expand", cell::ISR_EXPAND, matrix.isr_expands.len()),
-    ] {
+    let counts = [matrix.hwm_gates.len(), matrix.isr_waits.len(), matrix.isr_expands.len()];
+    for ((key, setting), count) in differences::RULES.into_iter().zip(counts) {
         if count > 1 && !external.knows(setting) {
             let bootstrap = external.bootstrap();
             return Err(UnfitError::Untold { key, count, setting, bootstrap });
         }
     }
-    Ok(())
+    Ok(workload.differences.with(differences::of_topics(workload, external)).admit()?)
 }
 
 /// The warnings that a result from an external cluster carries.
@@ -341,15 +342,8 @@ pub(crate) fn warnings(external: &External) -> Vec<Warning> {
     let encrypted = external.access().tls.as_ref().map(|_| {
         format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")
     });
-    // If `flush.messages` or `min.insync.replicas` was rejected, the durability mode and `acks=all`
-    // guarantee only what the cluster's defaults provide.
-    let changes_promise = external
-        .left_out()
-        .iter()
-        .any(|(key, _)| key == "flush.messages" || key == "min.insync.replicas");
-    let severity = if changes_promise { Severity::Distortion } else { Severity::Background };
-    let rejected = left_out(external).map(|text| Warning::new(severity, text));
-    [elsewhere].into_iter().chain(encrypted).map(Warning::background).chain(rejected).collect()
+    let all = [elsewhere].into_iter().chain(encrypted).chain(left_out(external));
+    all.map(Warning::background).collect()
 }
 
 /// A warning that lists the topic settings the cluster rejected, if any.

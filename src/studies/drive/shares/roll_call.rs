@@ -51,10 +51,12 @@ fn asked(stored: &StoredShare) -> Value {
     need.setup.producers.payload_file = None;
     need.setup.producers.client_id = None;
     need.setup.unapplied.clear();
+    let waived = std::mem::take(&mut need.setup.differences).qualifier();
     need.setup.uses_defaults = false;
     json!({
         "their number": stored.share.count,
         "need": need,
+        "--waive": waived,
         "settings": stored.survey.record.settings,
         "--topic": stored.cluster.given_topic,
         "whether their release writes to all partitions": stored.cluster.shares_all_partitions,

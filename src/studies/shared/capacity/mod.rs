@@ -150,8 +150,15 @@ impl Capacity {
         Bracket::of(&self.trials).held.or(lightest)
     }
 
+    /// Returns whether the cluster or a run broke down before the search had ended. A load that held
+    /// before then says nothing about the cluster as it is now.
+    pub(crate) fn has_broken_down(&self) -> bool {
+        matches!(self.ended_by, End::Error | End::Unhealthy)
+    }
+
     pub(crate) fn outcome(&self) -> Outcome {
         match self.stored_trial() {
+            _ if self.has_broken_down() => Outcome::Inconclusive,
             _ if self.holds_bytes_per_s.is_some() => Outcome::Holds,
             Some(trial) if self.ended_by == End::Lightest && trial.outcome == Outcome::Fails => {
                 Outcome::Fails
@@ -173,7 +180,7 @@ impl Record {
     pub(crate) fn capacity_figure(&self) -> Option<Result<CapacityFigure, &'static str>> {
         let capacity = self.capacity.as_ref()?;
         let need = self.need.as_ref()?;
-        if matches!(capacity.ended_by, End::Interrupt | End::Error | End::Unhealthy) {
+        if capacity.ended_by == End::Interrupt || capacity.has_broken_down() {
             return Some(Err("its search ended early"));
         }
         if capacity.outcome() == Outcome::Inconclusive {

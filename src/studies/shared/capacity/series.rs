@@ -152,8 +152,30 @@ impl Series<'_> {
         let mut tried = Tried { ended_at: rig.elapsed(), ..Tried::default() };
         loop {
             if let Err(end) = self.step(rig, &mut tried) {
+                let end = self.unless_broken(rig, &mut tried, end);
                 return (tried, end);
             }
+        }
+    }
+
+    /// Returns `end`, unless a broker has died during the last load, after which no further load
+    /// would notice it.
+    fn unless_broken(&self, rig: &dyn Rig, tried: &mut Tried, end: End) -> End {
+        let last = tried.stops.last().map(|stop| stop.bytes_per_s);
+        let Some(bytes_per_s) = tried.trials.last().map(|trial| trial.bytes_per_s).or(last) else {
+            return end;
+        };
+        if matches!(end, End::Interrupt | End::Error | End::Unhealthy) {
+            return end;
+        }
+        match rig.trouble() {
+            Some(sign @ Sign::Silent { .. }) if !self.recovers(rig) => {
+                if tried.stops.last().is_none_or(|stop| stop.sign != sign) {
+                    tried.stops.push(Stop { bytes_per_s, sign });
+                }
+                rig.halted().unwrap_or(End::Unhealthy)
+            }
+            _ => end,
         }
     }
 

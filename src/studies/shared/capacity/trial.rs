@@ -132,7 +132,10 @@ impl Trial {
                 Outcome::Inconclusive => {
                     !is_whole
                         && is_clean
-                        && !matches!(evidence.flaw, Some(Flaw::EndedEarly(_) | Flaw::Stopped(_)))
+                        && !matches!(
+                            evidence.flaw,
+                            Some(Flaw::EndedEarly(_) | Flaw::Stopped(_) | Flaw::Differs(_))
+                        )
                 }
                 Outcome::Fails => false,
             },

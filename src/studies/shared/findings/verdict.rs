@@ -165,6 +165,15 @@ impl Verdict {
         modes
     }
 
+    /// Returns the words that end the verdict's sentence if differences were waived.
+    pub(crate) fn waived(&self) -> String {
+        let mut differences = self.need.setup.differences.clone();
+        for run in self.deciding_modes().into_iter().filter_map(|mode| mode.run.as_ref()) {
+            differences.merge(&run.evidence.differences);
+        }
+        differences.qualifier()
+    }
+
     /// Returns whether a run with the preset `fast` is worthwhile, to test a piece of advice or to
     /// tell whether the machine is to blame.
     pub(crate) fn asks_for_fast(&self) -> bool {

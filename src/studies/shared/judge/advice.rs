@@ -97,6 +97,7 @@ pub(crate) fn to_decide(evidence: &Evidence, decision: &Decision) -> Option<Chan
         Reason::Flaw(Flaw::EndedEarly(_)) => {
             return remedy("remove what ended the run, and repeat");
         }
+        Reason::Flaw(Flaw::Differs(open)) => return remedy(&open.advice()),
         Reason::Flaw(Flaw::NotInMode(_)) => {
             return remedy("let the topic policy accept flush.messages, or leave out --durability");
         }

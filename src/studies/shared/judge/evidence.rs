@@ -12,11 +12,12 @@ use super::standstill::{Standstill, write_back_pause_s};
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
-use super::{BACKLOG_S_MIN, DRIVE_FULL, LATE_FRACTION_MAX, SATURATED};
+use super::{BACKLOG_S_MIN, DRIVE_FULL, LATE_FRACTION_MAX, SATURATED, differences};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
+use crate::config::difference::{Differences, Unwaived};
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::load::client::quotas::{PRODUCE_BYTES, REQUEST_TIME};
 use crate::runtime::measure::environment::OtherWork;
@@ -63,6 +64,7 @@ pub(crate) struct Evidence {
     pub(super) is_only_disturbed: bool,
     pub(super) quota: QuotaKind,
     pub(crate) flaw: Option<Flaw>,
+    pub(crate) differences: Differences,
     pub(crate) account: Account,
     /// Whether records went undelivered, rated as a backlog is: `Queue::Level` if none did,
     /// `Queue::Grew` if the system under test is at fault, and `Queue::Unclear` if ackmark may be.
@@ -155,7 +157,9 @@ pub(crate) enum Flaw {
     Stopped(Sign),
     /// The run was too short to decide. The value is its planned length in seconds.
     Brief(f64),
-    /// The cluster refused the topic settings for this durability mode.
+    /// The run differed from the load or the topic that the user described.
+    Differs(Unwaived),
+    /// A run of an earlier release, which stored no differences, did not have this durability mode.
     NotInMode(String),
     /// The user set a limit on end-to-end latency, but no record was consumed.
     Unread,
@@ -291,6 +295,7 @@ impl Evidence {
             is_only_disturbed: run.is_only_disturbed(),
             quota: quota_kind(run),
             flaw: flaw(run),
+            differences: differences::of(run),
             producers,
             followers: run.followers(),
             drive: run.drive(),
@@ -415,7 +420,7 @@ impl Evidence {
 
 fn flaw(run: Run<'_>) -> Option<Flaw> {
     let Run { need, record, cell, repeat, planned_s, .. } = run;
-    let mode = &cell.factors.durability;
+    let (mode, differences) = (&cell.factors.durability, differences::of(run));
     let was_refused = repeat.counts.failed_records > 0
         && repeat.status_reason.as_deref() == Some(NOTHING_DELIVERED);
     // A deleted topic explains whatever else went wrong, so it takes precedence.
@@ -424,7 +429,12 @@ fn flaw(run: Run<'_>) -> Option<Flaw> {
         Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
     } else if let Some(sign) = record.stop() {
         Some(Flaw::Stopped(sign.clone()))
-    } else if mode != PageCache.name() && cell.differs_in("durability") {
+    } else if let Some(open) = differences.rule().unwaived() {
+        Some(Flaw::Differs(open))
+    } else if mode != PageCache.name()
+        && cell.differs_in("durability")
+        && !differences.is_waived("durability")
+    {
         Some(Flaw::NotInMode(mode.clone()))
     } else if need.end_to_end_p99_ms.is_some()
         && repeat.counts.consumed_records == 0

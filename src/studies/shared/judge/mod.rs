@@ -9,6 +9,7 @@ pub(crate) mod account;
 pub(crate) mod advice;
 mod backlog;
 pub(crate) mod decision;
+mod differences;
 pub(crate) mod drive_use;
 pub(crate) mod evidence;
 mod fetch_cycle;

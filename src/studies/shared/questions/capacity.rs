@@ -40,13 +40,24 @@ pub(crate) fn loads(capacity: &Capacity) -> String {
     }
 }
 
-pub(super) fn conclusion(capacity: &Capacity) -> String {
+/// Returns the sentence, without its full stop, that replaces the capacity of a search which broke
+/// down.
+pub(crate) fn breakdown(capacity: &Capacity) -> Option<String> {
+    let ending = ending(capacity).filter(|_| capacity.has_broken_down())?;
+    Some(format!("INCONCLUSIVE: the search was ended {ending}"))
+}
+
+/// Returns the search's conclusion. `waived` names the differences that the user accepted.
+pub(super) fn conclusion(capacity: &Capacity, waived: &str) -> String {
+    if let Some(sentence) = breakdown(capacity) {
+        return format!("{sentence}{waived}.");
+    }
     let limit = capacity.limiting_trial().and_then(|trial| match trial.explanation {
         Some(_) => trial.named_limit(),
         None => trial.limited_by(),
     });
     let limit = limit.map(|words| format!(": {words}")).unwrap_or_default();
-    format!("CAPACITY: {}{limit}.", loads(capacity))
+    format!("CAPACITY: {}{limit}{waived}.", loads(capacity))
 }
 
 /// Formats the conditions of a search, as in `acks=all with a p99 of 10 ms, fsync`.

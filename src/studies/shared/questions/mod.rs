@@ -59,7 +59,10 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
         cautions,
         warnings,
         conclusion: match &survey.record.capacity {
-            Some(found) => capacity::conclusion(found),
+            Some(found) => capacity::conclusion(
+                found,
+                &verdict.as_ref().map(findings::verdict::Verdict::waived).unwrap_or_default(),
+            ),
             None => verdict.as_ref().map_or(no_need, verdict::conclusion),
         },
         verdict,

@@ -143,6 +143,7 @@ fn seen(evidence: &Evidence, decision: &Decision) -> String {
         Reason::KeptUp => "it keeps up".to_owned(),
         Reason::Flaw(Flaw::EndedEarly(why)) => format!("its run ended early ({why})"),
         Reason::Flaw(Flaw::Brief(run_s)) => format!("it ran for only {run_s} s"),
+        Reason::Flaw(Flaw::Differs(open)) => open.causes(),
         Reason::Flaw(Flaw::NotInMode(mode)) => format!("its topic did not run with {mode}"),
         Reason::Lag(Lag::Acknowledged(share)) if decision.is_limited_by_producers() => {
             format!("they sent {} of the load", percent(*share))

@@ -42,9 +42,8 @@ pub(crate) fn label(record: &Record, part: Part, mode: &str) -> String {
 /// Describes the producers. Returns `None` if they are the default ones for ackmark's brokers.
 pub(crate) fn producers(survey: &Survey) -> Option<String> {
     let result = survey.result(Part::Need).or(survey.result(Part::Control))?;
-    if survey.record.profile().has_own_brokers
-        && !survey.record.need.as_ref()?.setup.producers.are_independent()
-    {
+    let need = survey.record.need.as_ref()?;
+    if !need.has_java_defaults() && !need.setup.producers.are_independent() {
         return None;
     }
     describe(&result.workload, result.cells.first())

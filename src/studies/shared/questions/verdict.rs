@@ -140,7 +140,8 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
     };
     let length = run.map(|run| format!(", for {:.0} s", run.measured_s)).unwrap_or_default();
     let subject = subject(need);
-    format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
+    let waived = verdict.waived();
+    format!("{}: {}{subject}{length}{waived}.", verdict.outcome.name().to_uppercase(), load(need))
 }
 
 /// Formats the durability modes and the system, as a clause that follows the load.

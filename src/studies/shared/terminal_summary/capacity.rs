@@ -10,7 +10,7 @@ use crate::studies::shared::capacity::{Capacity, End};
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::findings::verdict::{ModeVerdict, Verdict};
 use crate::studies::shared::need::Need;
-use crate::studies::shared::questions::capacity::{ending, loads, megabytes};
+use crate::studies::shared::questions::capacity::{breakdown, ending, loads, megabytes};
 use crate::studies::shared::questions::counted;
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::summary::number;
@@ -27,8 +27,9 @@ pub(super) fn answer(
     let run = verdict.modes.first().and_then(|mode| mode.run.as_ref());
     let p99 = verdict.modes.first().and_then(ModeVerdict::p99);
 
-    let mut top =
-        vec![Block::Headline(format!("CAPACITY: {}{}.", loads(capacity), lines::p99_limit(need)))];
+    let headline = breakdown(capacity)
+        .unwrap_or_else(|| format!("CAPACITY: {}{}", loads(capacity), lines::p99_limit(need)));
+    let mut top = vec![Block::Headline(format!("{headline}{}.", verdict.waived()))];
     top.extend(held.map(|trial| holding(need, trial, p99)).map(Block::Paragraph));
     top.extend(short.map(|trial| {
         let result = explanation.map_or(&trial.reason, |explanation| &explanation.result);
@@ -77,7 +78,7 @@ pub(super) fn answer(
             }),
         ),
         ("Once", once(capacity)),
-        ("Ended", ending(capacity).map(str::to_owned)),
+        ("Ended", ending(capacity).filter(|_| !capacity.has_broken_down()).map(str::to_owned)),
         ("Untested", held.and(run).map(|run| lines::untested(survey, run))),
     ]);
     let remedy = explanation.and_then(|explanation| explanation.remedy.as_deref()).map(lines::step);

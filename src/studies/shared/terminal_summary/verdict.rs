@@ -19,11 +19,12 @@ const FAST: &str = "the brokers' fastest settings (--set\u{a0}preset=fast)";
 pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Line>) {
     let need = &verdict.need;
     let headline = format!(
-        "{}: {} MB/s{}{}.",
+        "{}: {} MB/s{}{}{}.",
         verdict.outcome.name().to_uppercase(),
         number(need.bytes_per_s / 1e6),
         lines::p99_limit(need),
-        shares::scope(&survey.record)
+        shares::scope(&survey.record),
+        verdict.waived()
     );
     let deciding = verdict.deciding_modes();
     let Some((&mode, others)) = deciding.split_first() else {

@@ -452,6 +452,10 @@ impl<'a> File<'a> {
         self.keys.extend(self.producers.map(|count| ("producers", count.to_string())));
         if !record.profile().has_own_brokers || need.setup.producers.client != Client::Java {
             self.java_producers(need);
+            // Kafka is not pinned to CPUs, so its control run is not either.
+            self.set("pin", false);
+        } else if need.has_java_defaults() {
+            self.java_producers(need);
         } else if self.producers.is_some() {
             // Java's default `buffer.memory` would hold too few of these large batches to fill an
             // in-flight window.
@@ -462,15 +466,13 @@ impl<'a> File<'a> {
         }
     }
 
-    /// Gives the producers the defaults of Kafka's Java client. Nothing is pinned to CPUs, because
-    /// Kafka is not.
+    /// Gives the producers the defaults of Kafka's Java client.
     fn java_producers(&mut self, need: &Need) {
         self.set("batch_bytes", units::show_size(JAVA_BATCH_BYTES));
         self.set("in_flight_max", JAVA_IN_FLIGHT);
         self.set("partitioner", "sticky");
         self.set("retry", "until-acknowledged");
         self.set("idempotent", need.acks == "all");
-        self.set("pin", false);
     }
 
     fn flushes(&mut self, flushing: Flushing) {

@@ -35,7 +35,7 @@ pub(crate) fn of(result: &RunResult) -> Vec<Block> {
         return vec![broken_guarantee(result), Block::paragraph("No cell ran to completion.")];
     }
     let losses = stated(result, metrics::lost_records(result).as_slice());
-    let mut blocks = vec![broken_guarantee(result), losses, latency::of(result)];
+    let mut blocks = vec![broken_guarantee(result), ruling(result), losses, latency::of(result)];
     blocks.extend(outages::rule_sentences(&[result]).into_iter().map(Block::Paragraph));
     blocks.extend([stated(result, &metrics::others(result)), limits(result)]);
     blocks
@@ -44,7 +44,12 @@ pub(crate) fn of(result: &RunResult) -> Vec<Block> {
 /// Returns the conclusion of workloads that were run as one set and share a table of events.
 pub(crate) fn of_set(results: &[RunResult]) -> Vec<Block> {
     let rules = outages::rule_sentences(&results.iter().collect::<Vec<_>>());
-    results.iter().map(broken_guarantee).chain(rules.into_iter().map(Block::Paragraph)).collect()
+    let headlines = results.iter().map(broken_guarantee).chain(results.iter().map(ruling));
+    headlines.chain(rules.into_iter().map(Block::Paragraph)).collect()
+}
+
+fn ruling(result: &RunResult) -> Block {
+    Block::Headline(result.differences.rule().headline().unwrap_or_default())
 }
 
 fn broken_guarantee(result: &RunResult) -> Block {
