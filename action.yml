@@ -89,6 +89,8 @@ runs:
       run: '"$GITHUB_ACTION_PATH/scripts/action/judge.sh"'
       env:
         WORK: ${{ steps.install.outputs.work }}
+        WORKLOAD: ${{ inputs.workload }}
+        SET: ${{ inputs.set }}
         BRANCH: ${{ inputs.history-branch }}
         AGAINST: ${{ inputs.against }}
         DATA: ${{ inputs.data }}

@@ -9,13 +9,15 @@ declare -A SEVERITY=([0:no-regression]=1 [0:accepted]=2 [0:not-compared]=3 [0:in
     [5:not-compared]=5 [5:inconclusive]=6 [1:regression]=7)
 ERROR_SEVERITY=8
 
-# Prints the workload of the result with this index. `ackmark workloads` begins each of several
-# workloads with a comment line, and lists them in the order of their results.
-print_workload() {
+# Prints the workload argument of the result with this index. `ackmark workloads` begins each of
+# several workloads with a comment line, and lists them in the order of their results. The file that
+# it printed cannot be run instead, because its secrets are hidden.
+workload_argument() {
     if ((${#results[@]} == 1)); then
-        cat "$WORK/out/workload.toml"
+        printf '%s
+' "$WORKLOAD"
     else
-        awk -v wanted="$1" '/^# ==> / { count++ } count == wanted + 1' "$WORK/out/workload.toml"
+        awk -v wanted="$1" '/^# ==> / && count++ == wanted { print $3 }' "$WORK/out/workload.toml"
     fi
 }
 
@@ -25,8 +27,10 @@ run_gate() {
     read -ra flags <<< "${GATE_FLAGS//$'\n'/ }"
     [[ -z $ALLOW ]] || flags+=(--allow "$ALLOW")
     if [[ $AGAINST ]]; then
-        print_workload "$1" > "$WORK/workload.toml"
-        flags+=("$WORK/workload.toml" --against "$AGAINST" --data "$DATA" --out "$WORK/out")
+        local overrides
+        mapfile -t overrides < <(sed -nE 's/^\s*(\S)/--set=\1/p' <<< "$SET")
+        flags=("$(workload_argument "$1")" "${overrides[@]}" "${flags[@]}")
+        flags+=(--against "$AGAINST" --data "$DATA" --out "$WORK/out")
     else
         flags+=("${results[$1]}" --history "$WORK/history" --commit "$(measured_commit)")
         if accepts; then flags+=(--accept); fi

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use crate::config::secrets;
 use crate::config::workload::Workload;
 use crate::config::workload::input::{Input, InputError};
 use crate::config::workload::overrides::Override;
@@ -89,11 +90,12 @@ pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Returns the TOML of the workload `name`, and prints the notes from loading it on standard error.
+/// Returns the TOML of the workload `name` without its secrets, and prints the notes from loading it
+/// on standard error.
 fn validated(name: &Path, overrides: &Overrides) -> Result<String, Failure> {
     let (workload, text) = overrides.read(name)?;
     workload.notes.iter().for_each(|note| super::say(&note.to_string()));
-    Ok(text)
+    Ok(secrets::masked_workload(&text))
 }
 
 /// Prints the TOML of each workload in the set `name`, below a comment line with the workload's own

@@ -459,14 +459,19 @@ fn the_pages_and_exports_of_a_set_have_every_workload() {
 fn each_workload_of_a_set_is_compared_with_the_other_build() {
     let repository = Repository::new();
     repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");
-    // This regression gate names the workloads in its file, and fails the last of the set.
+    // This regression gate lists its workloads with their overrides, and fails the last of the set.
     let body = r#"[ "$1" = gate ] || exec ../stand-in "$@"
-        grep '^name = ' "$2" | paste -s >> ../compared
-        ! grep -q '^name = .*distance' "$2""#;
+        echo "$2 $3" >> ../compared
+        [ "${2%distance}" = "$2" ]"#;
     script(&repository.path("builds"), body);
-    let inputs = [("program", "../builds"), ("workload", "isr-events"), ("against", "other")];
+    let inputs = [
+        ("program", "../builds"),
+        ("workload", "isr-events"),
+        ("against", "other"),
+        ("set", "\n repeats=2\n"),
+    ];
     repository.run("pull_request", &inputs).ends(1, "regression");
-    let expected = EVENTS.map(|name| format!("name = \"{name}\"")).join("\n");
+    let expected = EVENTS.map(|name| format!("{name} --set=repeats=2")).join("\n");
     assert_eq!(repository.sh("cat ../compared"), expected);
 }
 

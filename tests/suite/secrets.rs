@@ -134,3 +134,22 @@ fn a_refused_setting_that_may_hold_a_login_is_not_repeated() {
         assert!(said.contains("(hidden)") && !said.contains(MARK), "{said}");
     }
 }
+
+#[test]
+fn a_password_of_the_brokers_is_run_but_neither_printed_nor_stored() {
+    let folder = tempfile::tempdir().unwrap();
+    let set = format!("--set kafka_properties=num.io.threads=4,ssl.key.password={MARK}");
+    let printed = said(folder.path(), &format!("workloads default {set}"));
+    assert!(printed.contains("num.io.threads=4,ssl.key.password=(hidden)"), "{printed}");
+
+    // The baseline executable keeps the workload that it was given, and fails.
+    let baseline = folder.path().join("baseline");
+    fs::write(&baseline, "#!/bin/sh\ncat \"$2\" >> given\nexit 1").unwrap();
+    fs::set_permissions(baseline, fs::Permissions::from_mode(0o755)).unwrap();
+    let printed = said(folder.path(), &format!("gate --against ./baseline {set}"));
+    assert!(!printed.contains(MARK), "{printed}");
+    assert!(fs::read_to_string(folder.path().join("given")).expect(&printed).contains(MARK));
+    let session = fs::read_dir(folder.path().join("results")).unwrap().next().unwrap().unwrap();
+    let stored = fs::read_to_string(session.path().join("workload.toml")).unwrap();
+    assert!(stored.contains("ssl.key.password=(hidden)"), "{stored}");
+}

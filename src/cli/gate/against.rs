@@ -5,6 +5,8 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -13,13 +15,14 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use rustix::fs::{MemfdFlags, memfd_create};
 use rustix::process::{Pid, Signal, kill_process};
 use signal_hook::consts::SIGTERM;
 
 use crate::analysis::compare::gate::Judgement;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{folder, time};
-use crate::config::log_dirs;
+use crate::config::{log_dirs, secrets};
 use crate::harness::deployment::child::end_with_parent;
 use crate::kafka::types::Engine;
 
@@ -68,6 +71,23 @@ pub struct Session {
     pub rounds: Vec<(RunResult, RunResult)>,
 }
 
+/// The workload file that both executables run.
+struct WorkloadFile {
+    path: PathBuf,
+    /// Keeps a file that exists only in memory open.
+    _in_memory: Option<File>,
+}
+
+impl WorkloadFile {
+    /// Creates a file with `text` that is on no disk, and that ends with this process.
+    fn in_memory(text: &str) -> io::Result<WorkloadFile> {
+        let mut file = File::from(memfd_create("workload", MemfdFlags::CLOEXEC)?);
+        file.write_all(text.as_bytes())?;
+        let path = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+        Ok(WorkloadFile { path: path.into(), _in_memory: Some(file) })
+    }
+}
+
 /// One of the two executables: the baseline from `--against`, or this one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
@@ -112,7 +132,7 @@ impl Arguments {
             for side in order {
                 let program = if side == Side::Base { program } else { &own };
                 let place = session.folder.join(format!("round-{:02}-{}", round + 1, side.name()));
-                let result = self.run_once(program, side, &workload, &place, stop)?;
+                let result = self.run_once(program, side, &workload.path, &place, stop)?;
                 let Some(result) = result else { return Ok(session) };
                 results.push((side, result));
             }
@@ -137,16 +157,20 @@ impl Arguments {
         folder::claim(&self.out, &name).map_err(|error| Failure::usage(&error))
     }
 
-    /// Validates the workload, writes it with its overrides into `folder`, and returns that copy's
-    /// path. Both executables run the copy.
-    fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<PathBuf, Failure> {
+    /// Validates the workload, and writes it with its overrides but without its secrets into
+    /// `folder`. Returns that copy or, if the workload has secrets, a complete one in memory.
+    fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<WorkloadFile, Failure> {
         let (workload, text) = self.overrides.read_or(file, "gate")?;
         workload.notes.iter().for_each(|note| say(&note.to_string()));
         let journals = workload.cluster.journal_directory.as_ref();
         directories::check_setting("cluster.journal_directory", journals)?;
         let copy = folder.join("workload.toml");
-        fs::write(&copy, text).map_err(unusable("write", &copy))?;
-        Ok(copy)
+        let shown = secrets::masked_workload(&text);
+        fs::write(&copy, &shown).map_err(unusable("write", &copy))?;
+        match shown == text {
+            true => Ok(WorkloadFile { path: copy, _in_memory: None }),
+            false => WorkloadFile::in_memory(&text).map_err(unusable("keep in memory", &copy)),
+        }
     }
 
     /// Runs `program` once on `workload`, with its results in `place`. Returns the result, or

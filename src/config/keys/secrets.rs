@@ -7,11 +7,14 @@
 use std::sync::LazyLock;
 
 use regex_lite::{Captures, Regex};
+use toml::de::DeTable;
 
 /// The placeholder for a value that is not shown.
 pub(crate) const HIDDEN: &str = "(hidden)";
 /// The placeholder for text in the position of a key that is not shown.
 pub(crate) const NO_KEY: &str = "(other)";
+
+const KAFKA_PROPERTIES: &str = "kafka_properties";
 
 /// Matches a `key=value` pair whose key has a word that suggests a secret. The match runs from that
 /// word to the next comma.
@@ -61,6 +64,29 @@ pub(crate) fn masked(pairs: &str) -> String {
     SECRET_PAIR.replace_all(pairs, mask).into_owned()
 }
 
+/// Returns the TOML `text` of a valid workload with the secrets in `cluster.kafka_properties`
+/// hidden, also where that key is commented out. The rest of the text is unchanged.
+pub(crate) fn masked_workload(text: &str) -> String {
+    let mut shown = text.to_owned();
+    let document = DeTable::parse(text).expect("a workload is valid TOML");
+    let cluster = document.get_ref().get("cluster");
+    if let Some(value) = cluster.and_then(|cluster| cluster.get_ref().get(KAFKA_PROPERTIES)) {
+        // A workload may write any value as a list of one item.
+        let item = value.get_ref().get(0).unwrap_or(value);
+        let pairs = item.get_ref().as_str().unwrap_or_default();
+        if masked(pairs) != pairs {
+            shown.replace_range(item.span(), &toml::Value::from(masked(pairs)).to_string());
+        }
+    }
+    let masked_line = |line: &str| match line.split_once('#') {
+        Some((code, comment)) if comment.contains(KAFKA_PROPERTIES) => {
+            format!("{code}#{}", masked(comment))
+        }
+        _ => line.to_owned(),
+    };
+    shown.split('\n').map(masked_line).collect::<Vec<_>>().join("\n")
+}
+
 fn last_word(key: &str) -> &str {
     key.rsplit('.').next().unwrap_or(key)
 }
@@ -79,5 +105,21 @@ mod tests {
             masked("a.password.retries=x,b.key.password=12"),
             "a.password.retries=(hidden),b.key.password=(hidden)"
         );
+    }
+
+    #[test]
+    fn a_workload_loses_only_its_secrets_in_any_form_of_toml() {
+        for form in [
+            "# key = 1\n[cluster]\nkafka_properties = VALUE # ours\nbrokers = 3\n",
+            "cluster.'kafka_properties'=[\n  VALUE,\n]",
+            "cluster = { kafka_properties = VALUE, brokers = 3 }\r\n",
+        ] {
+            let with = |value: &str| form.replace("VALUE", value);
+            for value in ["'a=1,b.password=x#y'", "\"\"\"\na=1,b.pass\\u0077ord=x\"\"\""] {
+                assert_eq!(masked_workload(&with(value)), with("\"a=1,b.password=(hidden)\""));
+            }
+            assert_eq!(masked_workload(&with("'a=1'")), with("'a=1'"));
+        }
+        assert!(!masked_workload("# kafka_properties = 'b.password=hunter2'").contains("hunter2"));
     }
 }

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::config::defaults::CONTROLLER_NODE_ID;
+use crate::config::secrets::HIDDEN;
 use crate::config::setup::brokers::SHARED;
 use crate::config::workload::Cluster as Settings;
 use crate::kafka::types::BrokerId;
@@ -235,6 +236,13 @@ impl Nodes<'_> {
                 format!("cluster.kafka_properties must not set {key}, which the run sets");
             return Err(ClusterError::Files { path: file, source: io::Error::other(problem) });
         }
+        if let Some((key, _)) = own.iter().find(|(_, value)| value == HIDDEN) {
+            let problem = format!(
+                "cluster.kafka_properties has {key}={HIDDEN}, as ackmark prints a secret: put the \
+                 real value back"
+            );
+            return Err(ClusterError::Files { path: file, source: io::Error::other(problem) });
+        }
         write(&file, &text)?;
         Ok(file)
     }
@@ -378,9 +386,11 @@ mod tests {
         let file = folder.path().join("broker-1.properties");
         assert_eq!(launch.arguments.last(), Some(&file.clone().into_os_string()));
         assert!(launch.arguments.contains(&"-Xmx2048m".into()), "{launch:?}");
-        let kafka_properties = vec![("log.dirs".to_owned(), "elsewhere".to_owned())];
-        let settings = &Settings { kafka_properties, ..Settings::plain() };
-        Nodes { settings, ..nodes }.broker(BrokerId(2), listen, None).expect_err("the run sets it");
+        for (key, value) in [("log.dirs", "elsewhere"), ("ssl.key.password", HIDDEN)] {
+            let kafka_properties = vec![(key.to_owned(), value.to_owned())];
+            let settings = &Settings { kafka_properties, ..Settings::plain() };
+            Nodes { settings, ..nodes }.broker(BrokerId(2), listen, None).expect_err(key);
+        }
         let told = fs::read_to_string(file).expect("it was written");
         let lines: Vec<&str> = told.lines().collect();
         for line in [

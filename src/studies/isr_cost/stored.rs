@@ -17,6 +17,8 @@ use crate::analysis::results::folder::{self, WriteError};
 use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::single_values::SingleValues;
+use crate::config::secrets;
+use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::runtime::measure::atomic_file;
 use crate::studies::shared::record_file::{ReadError, RecordFile};
 
@@ -172,8 +174,20 @@ impl Record {
             .map_err(|source| ReadError::Io { of, file: file.clone(), source })?;
         let malformed = |source| ReadError::Format { of, file: file.clone(), source };
         match serde_json::from_str::<Versioned>(&text).map_err(malformed)?.isr_cost_version {
-            VERSION => serde_json::from_str(&text).map_err(malformed),
+            VERSION => {
+                let mut record: Record = serde_json::from_str(&text).map_err(malformed)?;
+                // Earlier releases stored the secrets.
+                record.hide_secrets();
+                Ok(record)
+            }
             found => Err(ReadError::Version { of, file, found }),
+        }
+    }
+
+    /// Hides the secrets that `--set` gave to Kafka's brokers.
+    fn hide_secrets(&mut self) {
+        if let Some(pairs) = self.plan.settings.get_mut(PROPERTIES_KEY) {
+            *pairs = secrets::masked(pairs);
         }
     }
 
@@ -215,6 +229,7 @@ impl Record {
 impl IsrCost {
     /// Stores everything below `out`, and returns the folder of this result.
     pub(crate) fn save(&mut self, out: &Path, time: &str) -> Result<PathBuf, WriteError> {
+        self.record.hide_secrets();
         self.record.results.clear();
         for result in &self.results {
             let stored = folder::write(out, time, result)?;

@@ -399,15 +399,8 @@ impl Survey {
         for text in words.chain(self.record.settings.get_mut(PROPERTIES_KEY)) {
             *text = secrets::masked(text);
         }
-        let masked_line = |line: &str| {
-            let table = line.parse::<toml::Table>().ok()?;
-            let list = toml::Value::from(secrets::masked(table.get(PROPERTIES_KEY)?.as_str()?));
-            Some(format!("{PROPERTIES_KEY} = {list}\n"))
-        };
         for (_, text) in workloads {
-            let lines = text.split_inclusive('\n');
-            *text =
-                lines.map(|line| masked_line(line).unwrap_or_else(|| line.to_owned())).collect();
+            *text = secrets::masked_workload(text);
         }
     }
 
