@@ -1,10 +1,13 @@
 use std::fs;
 use std::io::{Read as _, Write as _};
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Parser;
 use kafka_protocol::messages::SaslAuthenticateResponse;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::{ProtocolVersion, ServerConfig, ServerConnection};
 
 use super::*;
 use crate::config::client_files::Properties;
@@ -148,6 +151,52 @@ fn a_file_for_librdkafka_may_have_escapes_and_continued_lines() {
         );
         let (servers, access) = resolve("--command-config", text).unwrap();
         assert_eq!((servers.as_str(), access.tls.is_some()), ("a:1,b:2", true));
+    }
+}
+
+/// Returns the version of TLS that a client with these `properties` agrees on with a server that
+/// has both, or the refusal of the properties.
+fn agreed_version(properties: &str) -> Result<ProtocolVersion, String> {
+    let made = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
+    let authority = made.cert.pem().replace('\n', "\\n");
+    let text = format!("security.protocol=SSL\nssl.ca.pem={authority}\n{properties}");
+    let (_, access) = resolve("--bootstrap a:1 --command-config", text)?;
+    let mut client = access.tls.unwrap().greet(([127, 0, 0, 1], 1).into()).unwrap();
+    #[expect(deprecated, reason = "as the client does")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![made.cert.der().clone()], key);
+    let mut server = ServerConnection::new(Arc::new(config.unwrap())).unwrap();
+    let mut hello = Vec::new();
+    client.write_tls(&mut hello).unwrap();
+    server.read_tls(&mut &hello[..]).unwrap();
+    server.process_new_packets().unwrap();
+    Ok(server.protocol_version().unwrap())
+}
+
+#[test]
+fn only_the_enabled_versions_of_tls_are_offered_and_a_revocation_list_is_refused() {
+    for (properties, expected) in [
+        ("", ProtocolVersion::TLSv1_3),
+        ("ssl.enabled.protocols=\nssl.crl.location=", ProtocolVersion::TLSv1_3),
+        ("ssl.enabled.protocols=TLSv1.2, TLSv1.3\nssl.protocol=TLS", ProtocolVersion::TLSv1_3),
+        ("ssl.enabled.protocols=TLSv1.2,TLSv1.1,TLSv1", ProtocolVersion::TLSv1_2),
+        ("ssl.protocol=TLSv1.2", ProtocolVersion::TLSv1_2),
+    ] {
+        assert_eq!(agreed_version(properties), Ok(expected), "{properties}");
+    }
+    for (properties, words) in [
+        ("ssl.enabled.protocols=TLSv1.1", "= TLSv1.1: must list TLSv1.3 or TLSv1.2,"),
+        ("ssl.enabled.protocols=TLSv1.3\nssl.protocol=TLSv1.2", "must list TLSv1.2,"),
+        ("ssl.protocol=TLSv1", ":3: ssl.protocol = TLSv1: must be one of"),
+        ("ssl.crl.location=revoked.pem", ":3: ssl.crl.location: revocation lists are not"),
+    ] {
+        let error = agreed_version(properties).unwrap_err();
+        assert!(error.contains(words), "{error}");
     }
 }
 

@@ -154,7 +154,13 @@ mod tests {
     /// Checks that the key of `store` can sign for its first certificate.
     fn assert_usable(store: Keystore) {
         let key = ec_key::completed(store.key.unwrap(), &store.certificates[0]).unwrap();
-        Tls::new(rustls::RootCertStore::empty(), Some((store.certificates, key)), true).unwrap();
+        Tls::new(
+            rustls::RootCertStore::empty(),
+            Some((store.certificates, key)),
+            true,
+            rustls::ALL_VERSIONS,
+        )
+        .unwrap();
     }
 
     #[test]

@@ -3,7 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use rustls::RootCertStore;
+use rustls::version::{TLS12, TLS13};
+use rustls::{RootCertStore, SupportedProtocolVersion};
 
 use super::ec_key;
 use super::keystore::{Keystore, Passwords};
@@ -22,6 +23,10 @@ const CHAIN: &[&str] = &[
     "ssl.certificate.pem",
 ];
 const KEY: &[&str] = &["ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
+
+/// The supported versions of TLS by their names in Java, newest first.
+static VERSIONS: [(&str, &SupportedProtocolVersion); 2] =
+    [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)];
 
 const NO_CERTIFICATE: &str =
     "must have a certificate in PEM, which begins with -----BEGIN CERTIFICATE";
@@ -52,6 +57,14 @@ impl TlsOptions {
             Some(setting) => setting.choice(&[("https", true), ("none", false)])?,
             None => true,
         };
+        if let Some(list) = take_set(file, "ssl.crl.location") {
+            return Err(format!(
+                "{}: revocation lists are not supported; remove this key to connect without \
+                 checking whether a broker's certificate is revoked",
+                list.origin
+            ));
+        }
+        let versions = versions(file)?;
         let authorities = self.authorities(file)?;
         let (origin, identity) = self.identity(file)?.unzip();
         let origin = origin.as_deref().unwrap_or("--tls");
@@ -59,7 +72,7 @@ impl TlsOptions {
             identity.map(|(chain, key)| ec_key::completed(key, &chain[0]).map(|key| (chain, key)));
         let tls = identity
             .transpose()
-            .and_then(|identity| Tls::new(authorities, identity, verifies_names));
+            .and_then(|identity| Tls::new(authorities, identity, verifies_names, &versions));
         tls.map(Some).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 format!("{origin}: the private key does not belong to the first certificate")
@@ -108,6 +121,32 @@ impl TlsOptions {
     }
 }
 
+fn take_set(file: &mut Properties, key: &str) -> Option<Setting> {
+    file.take(key).filter(|setting| !setting.value.is_empty())
+}
+
+/// Returns the versions of TLS that Java's client would offer: those in `ssl.enabled.protocols`, up
+/// to the one that `ssl.protocol` names.
+fn versions(file: &mut Properties) -> Result<Vec<&'static SupportedProtocolVersion>, String> {
+    let newest = [("TLSv1.3", 0), ("TLSv1.2", 1), ("TLS", 0), ("SSL", 0), ("Default", 0)];
+    let newest = take_set(file, "ssl.protocol").map(|setting| setting.choice(&newest));
+    let mut allowed = VERSIONS[newest.transpose()?.unwrap_or(0)..].to_vec();
+    if let Some(enabled) = take_set(file, "ssl.enabled.protocols") {
+        let names: Vec<_> = allowed.iter().map(|(name, _)| *name).collect();
+        let list = enabled.text()?;
+        allowed.retain(|(name, _)| list.split(',').any(|listed| listed.trim() == *name));
+        if allowed.is_empty() {
+            return Err(format!(
+                "{}: must list {}, since ackmark supports no older version, and ssl.protocol \
+                 allows no newer one",
+                enabled.quoted(),
+                names.join(" or ")
+            ));
+        }
+    }
+    Ok(allowed.into_iter().map(|(_, version)| version).collect())
+}
+
 /// Loads the keystore at the flag's `path`, or else the one that the first set key of `keys` gives.
 /// Returns the store with its origin for messages, or `None` if neither names one.
 fn load(
@@ -119,7 +158,7 @@ fn load(
     let (origin, bytes) = if let Some(path) = path {
         (format!("{flag} {}", path.display()), files::read_bytes(path))
     } else {
-        let set = |key| Some((key, file.take(key).filter(|setting| !setting.value.is_empty())?));
+        let set = |key| Some((key, take_set(file, key)?));
         match keys.iter().copied().find_map(set) {
             None => return Ok(None),
             Some((key, setting)) if key.ends_with("location") => {

@@ -255,7 +255,7 @@ mod tests {
             [(&own, &own, true), (&own, &other, false), (&other, &other, false)]
         {
             let trust = Trust::configured(vec![trusted.cert.der().clone()]).unwrap();
-            let tls = Tls::new(trust, None, true).unwrap();
+            let tls = Tls::new(trust, None, true, rustls::ALL_VERSIONS).unwrap();
             let key = PrivateKeyDer::Pkcs8(served.signing_key.serialize_der().into());
             let config =
                 ServerConfig::builder_with_provider(tls.config().crypto_provider().clone())

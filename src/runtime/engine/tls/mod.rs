@@ -19,7 +19,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ClientConnection, InconsistentKeys,
-    RootCertStore,
+    RootCertStore, SupportedProtocolVersion,
 };
 
 pub(crate) use self::verifier::Trust;
@@ -62,15 +62,16 @@ impl Tls {
     /// # Errors
     /// Fails if rustls was built without a usable TLS version.
     pub fn trusting(authorities: RootCertStore) -> Result<Tls, rustls::Error> {
-        Tls::new(authorities, None, true)
+        Tls::new(authorities, None, true, rustls::ALL_VERSIONS)
     }
 
     /// Creates settings like [`Tls::trusting`], which also present `identity` to peers that ask for
-    /// a client certificate.
+    /// a client certificate, and offer only the TLS `versions`.
     pub(crate) fn new(
         trust: impl Into<Trust>,
         identity: Option<Identity>,
         verifies_names: bool,
+        versions: &[&'static SupportedProtocolVersion],
     ) -> Result<Tls, rustls::Error> {
         #[expect(deprecated, reason = "providers with more algorithms take much longer to build")]
         let provider = ring::default_provider();
@@ -78,7 +79,7 @@ impl Tls {
         let algorithms = provider.signature_verification_algorithms;
         let verifier = Verifier { trust: trust.into(), verifies_names, algorithms };
         let builder = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_safe_default_protocol_versions()?
+            .with_protocol_versions(versions)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         let config = match identity {
@@ -246,6 +247,10 @@ fn hint(error: &rustls::Error) -> &'static str {
         ) => CLIENT_CERTIFICATE_HINT,
         // A Java server that rejects the certificate can send an alert that does not decrypt.
         rustls::Error::DecryptError => CLIENT_CERTIFICATE_HINT,
+        rustls::Error::AlertReceived(AlertDescription::ProtocolVersion) => {
+            "; the broker must accept TLSv1.2 or TLSv1.3, and ssl.enabled.protocols and \
+             ssl.protocol must allow that version"
+        }
         // A server sends this alert if the client offers no signature scheme for the server's key.
         rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => {
             "; the broker may require a client certificate (--tls-cert), or have a key of an \

@@ -82,8 +82,8 @@ impl Pki {
     }
 
     fn tls(&self, trusted: &str, verifies_names: bool) -> Tls {
-        Tls::new(Trust::configured(self.certificates(trusted)).unwrap(), None, verifies_names)
-            .unwrap()
+        let trust = Trust::configured(self.certificates(trusted)).unwrap();
+        Tls::new(trust, None, verifies_names, rustls::ALL_VERSIONS).unwrap()
     }
 
     fn refusal(&self, chain: &str, trusted: &str, host: &str) -> String {
