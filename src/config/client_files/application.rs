@@ -162,15 +162,14 @@ impl<'a> Layers<'a> {
                 Some(_) => {}
             }
         }
-        let client = Some(Client::Java);
-        let mut settings = ranked(client, rest);
+        let mut settings = ranked(Some(Client::Java), rest);
         settings.extend(merged(&producers.iter().collect::<Vec<_>>()));
         if !settings.contains_key("linger.ms") {
             application.notes.push(format!(
                 "{file}: has no linger.ms, whose default is 5 since Kafka 4; for an older client, {SEE_LOG}"
             ));
         }
-        ClientFile { client, settings, application: Some(application) }
+        ClientFile::of_application(settings, application)
     }
 }
 

@@ -6,13 +6,9 @@
 use std::collections::BTreeSet;
 
 use super::properties::is_connection_key;
-use super::{ClientFile, Setting, documents, dotted, log, plain, spring, with_line_feeds};
+use super::{ClientFile, Setting, documents, library, log, plain, spring, unread, with_line_feeds};
 use crate::config::setup::keys;
 
-/// The valid values of librdkafka's `debug` key. A line with any other text after the word `debug`
-/// is taken for a log line.
-const DEBUG_CONTEXTS: &str = "admin all assignor broker cgrp conf consumer eos feature fetch generic \
-    interceptor metadata mock msg plugin protocol queue security telemetry topic";
 /// Keys that identify a producer's settings, because neither a consumer nor an admin client has
 /// them.
 const PRODUCER_ONLY_KEYS: [&str; 4] = ["acks", "batch.size", "compression.type", "linger.ms"];
@@ -84,24 +80,13 @@ fn is_known(
             "acks" | "retries" => {
                 value.parse::<i64>().is_ok() || value == "all" || value.starts_with("${")
             }
-            "debug" => value
-                .split(',')
-                .all(|word| DEBUG_CONTEXTS.split(' ').any(|context| context == word.trim())),
+            "debug" => library::is_debug_list(value),
             _ => is_one_value,
         };
         return key.contains('.') || is_valid || assigned.contains(key);
     }
-    let is_like_kafkas = is_connection_key(&name) || affects_load(&name) || ends_in_known_key(key);
+    let is_like_kafkas =
+        is_connection_key(&name) || affects_load(&name) || unread::has_client_key(key, setting);
     let is_setting = is_one_value && !key.starts_with('[') && setting.shown_key().is_some();
-    spring::is_kafka_key(key) || (is_like_kafkas && is_setting)
-}
-
-/// Returns whether `key` is a client's key under a prefix that ackmark does not read, such as
-/// Quarkus' `kafka.bootstrap.servers`. `client.id` does not count, since many other programs have
-/// such a key.
-fn ends_in_known_key(key: &str) -> bool {
-    let name = format!(".{}", dotted(key));
-    let mut endings = name.match_indices('.').map(|(dot, _)| &name[dot + 1..]);
-    endings
-        .any(|ending| ending.contains('.') && ending != "client.id" && keys::find(ending).is_some())
+    spring::is_kafka_key(key) || unread::is_tuning_block(setting) || (is_like_kafkas && is_setting)
 }

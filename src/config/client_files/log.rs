@@ -71,17 +71,25 @@ static EVENT: LazyLock<Regex> = LazyLock::new(|| {
 /// Reads a client's configuration file or log as text. Only a log may exceed the size limit of
 /// configuration files.
 pub(crate) fn text_or_log(file: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    let length = File::open(file)?.take(BYTES_MAX).read_to_end(&mut bytes)? as u64;
-    let text = (length < BYTES_MAX).then(|| files::decode(&bytes).0.into_owned());
-    text.filter(|text| length <= FILE_BYTES_MAX || is_log(text)).ok_or_else(|| {
+    let too_large = || {
         io::Error::other(format!(
             "must be at most {} MiB, or a log with `ProducerConfig values:` of less than {} MiB; \
              `grep -A 150 'ProducerConfig values'` shortens one",
             FILE_BYTES_MAX >> 20,
             BYTES_MAX >> 20
         ))
-    })
+    };
+    let opened = File::open(file)?;
+    // A pipe reports a size of 0, so the limit is checked again after reading.
+    let size = opened.metadata()?.len();
+    if size >= BYTES_MAX {
+        return Err(too_large());
+    }
+    let mut bytes = Vec::with_capacity(size as usize);
+    let length = opened.take(BYTES_MAX).read_to_end(&mut bytes)? as u64;
+    let text = (length < BYTES_MAX).then(|| files::decode(&bytes).0);
+    let text = text.filter(|text| length <= FILE_BYTES_MAX || is_log(text));
+    text.map(Cow::into_owned).ok_or_else(too_large)
 }
 
 pub(super) fn is_log(text: &str) -> bool {
@@ -145,7 +153,7 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
         settings.remove("sasl.mechanism");
     }
     let application = Application { logged, ..Application::default() };
-    Ok(ClientFile { client: Some(Client::Java), settings, application: Some(application) })
+    Ok(ClientFile::of_application(settings, application))
 }
 
 fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {

@@ -4,20 +4,24 @@
 //! `log`, `spring` and `connect` each find the producers of an [`Application`]. This module handles
 //! plain client files, and the keys that those three modules leave unused: it strips the
 //! frameworks' prefixes, and decides which of several values for one key applies. `properties`
-//! parses Java properties, including a broker's `server.properties`.
+//! parses Java properties, including a broker's `server.properties`. `library` tells whose file it
+//! is, `sections` handles INI files, and `unread` refuses the forms that no module reads.
 
 mod application;
 mod binder;
 mod connect;
 mod known_keys;
+mod library;
 mod log;
 mod logged_block;
 mod placeholders;
 mod profiles;
 mod properties;
 mod providers;
+mod sections;
 mod setting;
 mod spring;
+mod unread;
 mod yaml;
 
 #[cfg(test)]
@@ -28,6 +32,7 @@ use std::collections::BTreeMap;
 pub(crate) use self::application::{Application, SEE_LOG};
 use self::application::{Entries, Producer};
 use self::known_keys::require_known_key;
+use self::library::Evidence;
 pub(crate) use self::log::text_or_log;
 use self::placeholders::Environment;
 pub(crate) use self::properties::{JAAS, Properties, read_client_file, read_properties, unused};
@@ -59,12 +64,16 @@ const PREFIXES: [&str; 15] = [
 /// keep their prefixes.
 #[derive(Default)]
 pub(crate) struct ClientFile {
-    /// The client library that the user named, or that the file's keys indicate.
+    /// The client library that the user named, or that the file's settings indicate.
     pub(crate) client: Option<Client>,
     pub(crate) settings: BTreeMap<String, Setting>,
     /// Further information about the application, such as why its settings cannot be determined.
     /// Present only for a log and for a Spring Boot or Kafka Connect file.
     pub(crate) application: Option<Application>,
+    /// The reason why the file cannot describe the producers. It may still supply a login.
+    pub(crate) refusal: Option<String>,
+    /// A note for each setting that was left out because the file's own producer ignores it too.
+    pub(crate) notes: Vec<String>,
 }
 
 impl ClientFile {
@@ -87,19 +96,51 @@ impl ClientFile {
         }
         let text = &with_line_feeds(text);
         let documents = documents(file, text)?;
-        if spring::is_spring_file(&documents) {
-            return spring::read(environment, file, text);
+        let mut read = match spring::is_spring_file(&documents) {
+            true => spring::read(environment, file, text)?,
+            false => ClientFile::parse_plain(environment, file, text, named, numbered(documents))?,
+        };
+        read.refusal = unread::refusal(&read.settings).or(read.refusal);
+        Ok(read)
+    }
+
+    /// Parses a file that is neither a log nor Spring's. `written` has the entries of `text` as
+    /// YAML, or else by librdkafka's rules for properties.
+    fn parse_plain(
+        environment: &Environment,
+        file: &str,
+        text: &str,
+        named: Option<Client>,
+        written: Entries,
+    ) -> Result<ClientFile, String> {
+        let is_yaml = yaml::is_yaml(file, text);
+        let effective = |mut all: Entries| {
+            let mut notes = Vec::new();
+            placeholders::fill_defaults(environment, &mut all);
+            (if is_yaml { all } else { sections::select(all, &mut notes) }, notes)
+        };
+        let (mut all, mut notes) = effective(written);
+        let evidence = Evidence::of(&all);
+        let client = named.or(evidence.client());
+        let conflict = evidence.conflict().filter(|_| named.is_none());
+        // The backslashes of a password follow the rules of the library that has its key.
+        let has_java_rules = text.contains("sasl.jaas.config")
+            || match conflict {
+                Some(_) => !all.iter().any(|(key, _)| key == "sasl.password"),
+                None => client != Some(Client::Librdkafka),
+            };
+        if has_java_rules && !is_yaml {
+            (all, notes) = effective(entries(file, text)?);
         }
-        let mut all = numbered(documents);
-        let client = named.or_else(|| client_of(&all));
-        // A file with `sasl.jaas.config` is parsed by Java's rules, even if its other keys are
-        // librdkafka's.
-        if !yaml::is_yaml(file, text)
-            && (client != Some(Client::Librdkafka) || text.contains("sasl.jaas.config"))
-        {
-            all = entries(file, text)?;
-        }
-        Ok(ClientFile::of_entries(file, client, all))
+        let mut read = ClientFile::of_entries(file, client, all);
+        read.refusal = conflict.filter(|_| read.client.is_none());
+        read.notes.extend(notes);
+        Ok(read)
+    }
+
+    fn of_application(settings: BTreeMap<String, Setting>, application: Application) -> ClientFile {
+        let (client, application) = (Some(Client::Java), Some(application));
+        ClientFile { client, settings, application, ..ClientFile::default() }
     }
 
     pub(crate) fn is_log(&self) -> bool {
@@ -128,7 +169,20 @@ impl ClientFile {
         if settings.remove("application.id").is_some() {
             settings = Producer::of_streams().settings.into_iter().chain(settings).collect();
         }
-        ClientFile { client, settings, application: None }
+        let is_ignored = |name: &str| {
+            let of_librdkafka = Client::Librdkafka.key(library::topic_key(name).unwrap_or(name));
+            client == Some(Client::Java)
+                && Client::Java.key(name).is_none()
+                && of_librdkafka
+                    .is_some_and(|key| !matches!(key.role, Role::Connection | Role::Harmless))
+        };
+        let ignored = settings.extract_if(.., |name, _| is_ignored(name));
+        let notes = ignored
+            .map(|(_, setting)| {
+                format!("{}: not used: the Java client ignores it too", setting.origin)
+            })
+            .collect();
+        ClientFile { client, settings, notes, ..ClientFile::default() }
     }
 }
 
@@ -156,13 +210,15 @@ fn numbered(documents: Vec<Entries>) -> Entries {
 
 fn ranked(client: Option<Client>, all: Entries) -> BTreeMap<String, Setting> {
     let has_servers = all.iter().any(|(key, _)| key.eq_ignore_ascii_case("bootstrap.servers"));
+    let is_librdkafka = client == Some(Client::Librdkafka);
     let mut ranked = BTreeMap::<String, (isize, Setting)>::new();
     for (key, setting) in all {
-        // kcat also accepts topic-level keys with the prefix `topic.`.
-        let of_topic = key
-            .strip_prefix("topic.")
-            .filter(|name| client == Some(Client::Librdkafka) && keys::find(name).is_some());
-        let (mut rank, mut name) = plain(of_topic.unwrap_or(&key));
+        let (mut rank, mut name) = match library::topic_key(&key).filter(|_| is_librdkafka) {
+            // librdkafka has a global and a topic-level codec, and the second overrides the first.
+            Some("compression.type") if setting.value == "inherit" => continue,
+            Some(name) => (isize::from(name == "compression.type"), name.to_owned()),
+            None => plain(&key),
+        };
         match keys::find(&name) {
             Some(known) if known.role == Role::Connection => {
                 if rank > 0 && setting.doubt.is_none() && setting.value.contains("${") {
@@ -174,18 +230,14 @@ fn ranked(client: Option<Client>, all: Entries) -> BTreeMap<String, Setting> {
                 // login may lack the permission to create topics.
                 rank = if rank == 0 { isize::MAX } else { rank };
             }
-            Some(known) => name = known.names[0].to_owned(),
-            None => {}
+            Some(known) if is_librdkafka => name = known.names[0].to_owned(),
+            _ => {}
         }
         if ranked.get(&name).is_none_or(|(earlier, _)| *earlier <= rank) {
             ranked.insert(name, (rank, setting));
         }
     }
     ranked.into_iter().map(|(name, (_, setting))| (name, setting)).collect()
-}
-
-fn client_of(all: &[(String, Setting)]) -> Option<Client> {
-    Client::of_keys(&all.iter().map(|(key, _)| plain(key).1).collect::<Vec<_>>())
 }
 
 /// Returns whether a Kafka client knows `key`, with or without a framework's prefix.

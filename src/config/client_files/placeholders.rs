@@ -1,5 +1,6 @@
 //! Resolves Spring's `${name:default}` placeholders from an environment variable, or else from
-//! another key, or else to the default.
+//! another key, or else to the default. In other files, only a placeholder with a default is
+//! resolved.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -119,6 +120,64 @@ impl<'a> Placeholders<'a> {
             None => Ok(None),
         }
     }
+}
+
+/// Replaces the placeholders with a default in the entries of a file that is not Spring's, such as
+/// `${NAME:-default}`, by the environment variable or else by the default. The placeholders of
+/// Kafka's config providers are left unchanged.
+pub(super) fn fill_defaults(environment: &Environment, entries: &mut Entries) {
+    let declared = entries.iter().filter(|(key, _)| key.ends_with("config.providers"));
+    let providers: BTreeSet<_> = declared
+        .flat_map(|(_, setting)| setting.value.split(',').map(|name| name.trim().to_owned()))
+        .collect();
+    for (_, setting) in entries {
+        let value = with_defaults(environment, &providers, &setting.value, 0);
+        setting.is_assembled |= value != setting.value;
+        setting.value = value;
+    }
+}
+
+fn with_defaults(
+    environment: &Environment,
+    providers: &BTreeSet<String>,
+    mut text: &str,
+    depth: usize,
+) -> String {
+    let mut resolved = String::new();
+    while let Some((before, rest)) = text.split_once("${")
+        && let Some((inside, after)) = split_outside_braces(rest, '}')
+    {
+        resolved.push_str(before);
+        match variable_and_default(inside, providers).filter(|_| depth < DEPTH_MAX) {
+            Some((name, default)) => match environment.get(name).filter(|set| !set.is_empty()) {
+                Some(value) => resolved.push_str(value),
+                None => resolved += &with_defaults(environment, providers, default, depth + 1),
+            },
+            None => resolved.extend(["${", inside, "}"]),
+        }
+        text = after;
+    }
+    resolved + text
+}
+
+/// Splits the `inside` of a placeholder into a variable's name and its default. Returns `None` if it
+/// has no default, or may refer to a config provider, as `${file:path:key}` does.
+fn variable_and_default<'a>(
+    inside: &'a str,
+    providers: &BTreeSet<String>,
+) -> Option<(&'a str, &'a str)> {
+    let (name, rest) = inside.split_once(':').filter(|(name, _)| !providers.contains(*name))?;
+    if let Some(default) = rest.strip_prefix(['-', '=']) {
+        return Some((name, default));
+    }
+    if name == "env" {
+        return rest.split_once(":-");
+    }
+    // A provider may be declared in another file, and its name is usually one lower-case word.
+    let is_variable = name.contains(['.', '_'])
+        || !name.contains(char::is_lowercase)
+        || rest.parse::<f64>().is_ok();
+    is_variable.then_some((name, rest))
 }
 
 fn relaxed(key: &str) -> String {

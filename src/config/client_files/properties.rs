@@ -37,6 +37,9 @@ pub(crate) struct Properties {
     /// determined.
     pub(crate) doubts: BTreeMap<String, String>,
     application: Option<Application>,
+    /// The fields of [`ClientFile`] with these names, which concern only the producers.
+    refusal: Option<String>,
+    notes: Vec<String>,
     is_log: bool,
 }
 
@@ -46,7 +49,7 @@ impl Properties {
     /// unchanged in any other.
     pub(crate) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
-        let ClientFile { client, mut settings, application } = read;
+        let ClientFile { client, mut settings, application, refusal, notes } = read;
         let doubts: BTreeMap<_, _> = settings
             .iter()
             .filter_map(|(key, setting)| {
@@ -55,8 +58,16 @@ impl Properties {
             })
             .collect();
         settings.retain(|key, _| !doubts.contains_key(key));
-        let mut properties =
-            Properties { file: file.to_owned(), client, settings, doubts, application, is_log };
+        let mut properties = Properties {
+            file: file.to_owned(),
+            client,
+            settings,
+            doubts,
+            application,
+            refusal,
+            notes,
+            is_log,
+        };
         let providers = Providers::take(&mut properties);
         for (key, setting) in &mut properties.settings {
             if let Err(error) = providers.fill(setting)
@@ -74,7 +85,13 @@ impl Properties {
         let (settings, rest) =
             std::mem::take(&mut self.settings).into_iter().partition(|(key, _)| is_wanted(key));
         self.settings = rest;
-        ClientFile { client: self.client, settings, application: self.application.take() }
+        ClientFile {
+            client: self.client,
+            settings,
+            application: self.application.take(),
+            refusal: self.refusal.take(),
+            notes: std::mem::take(&mut self.notes),
+        }
     }
 
     pub(crate) fn name(&self) -> &str {

@@ -60,9 +60,34 @@ impl Setting {
     }
 
     /// Returns `file:line: key = value` as the start of a message, with the value hidden if it is
-    /// not safe to show. Call this only for a known key that does not hold a secret.
+    /// not safe to show. A hidden value is followed by what is unusual about it. Call this only for
+    /// a known key that does not hold a secret.
     pub(crate) fn quoted(&self) -> String {
-        format!("{} = {}", self.origin, self.shown_value().unwrap_or(HIDDEN))
+        match (self.shown_value(), self.peculiarity()) {
+            (Some(value), _) => format!("{} = {value}", self.origin),
+            (None, Some(peculiarity)) => format!("{} = {HIDDEN}, {peculiarity}", self.origin),
+            (None, None) => format!("{} = {HIDDEN}", self.origin),
+        }
+    }
+
+    /// Returns the likely reason why a value that cannot be shown is not what its author meant.
+    fn peculiarity(&self) -> Option<&'static str> {
+        let has = |marks: &[&str]| marks.iter().any(|mark| self.value.contains(mark));
+        Some(if has(&["$", "#{", "{{", "%(", "<"]) {
+            "with a placeholder that is not filled in"
+        } else if has(&["\"", "'", "“", "‘"]) {
+            "with quotes that count as a part of the value"
+        } else if has(&[" #", " ;", " //", "\t#"]) {
+            "with a comment that counts as a part of the value"
+        } else if self.value.ends_with(';') {
+            "with a semicolon that counts as a part of the value"
+        } else if self.is_assembled {
+            "from a placeholder, the environment or several lines"
+        } else if self.value.contains(char::is_whitespace) {
+            "with a space in it"
+        } else {
+            return None;
+        })
     }
 
     /// Returns the value in order to use it. Fails if a byte of the value could not be decoded.

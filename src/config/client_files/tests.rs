@@ -63,6 +63,159 @@ fn librdkafka_takes_the_later_of_two_names_and_no_escapes() {
 }
 
 #[test]
+fn only_a_setting_that_one_library_alone_accepts_decides_the_library() {
+    let (java, librdkafka) = (Some(Client::Java), Some(Client::Librdkafka));
+    for (text, expected) in [
+        ("acks=all linger.ms=2 batch.size=9", None),
+        ("log_level=warn debug=true partitioner=ours error_cb=report ssl_ca=ca.pem", None),
+        ("LOG_LEVEL=3 allow.auto.create.topics=false message.max.bytes=1MB", None),
+        ("log_level=warn buffer.memory=9999", java),
+        ("key.serializer=org.example.Text", java),
+        ("batch.size=0", java),
+        ("log_level=3", librdkafka),
+        ("linger.ms=0.5", librdkafka),
+        ("topic.acks=1", librdkafka),
+        ("sasl.username=u key.serializer=Text value.serializer=Chunk", librdkafka),
+        ("sasl.username=u key.serializer=confluent_kafka.Text config.providers=a", librdkafka),
+    ] {
+        let read = parse(&[], "f", &text.replace(' ', "\n")).unwrap();
+        assert_eq!((read.client, read.refusal), (expected, None), "{text}");
+    }
+}
+
+#[test]
+fn a_file_with_settings_of_both_libraries_needs_the_flag_and_is_then_read_as_by_that_library() {
+    let text = "key.serializer=a.Text\nrequest.required.acks=1\nlinger.ms=2\n\
+                queue.buffering.max.ms=300\ntopic.compression.codec=lz4\nbatch.num.messages=9";
+    let refusal = parse(&[], "f", text).unwrap().refusal.unwrap();
+    for words in ["f:1: key.serializer", "f:2: request.required.acks", "--client java"] {
+        assert!(refusal.contains(words), "{refusal}");
+    }
+    let as_read_by = |client| {
+        let read = ClientFile::parse_in(&Environment::new(), "f", text, Some(client)).unwrap();
+        assert_eq!(read.refusal, None);
+        (read.notes.len(), shown(Ok(read)).replace("key.serializer=a.Text ", ""))
+    };
+    assert_eq!(as_read_by(Client::Java), (4, "linger.ms=2".to_owned()));
+    let expected = "acks=1 batch.num.messages=9 compression.type=lz4 linger.ms=300";
+    assert_eq!(as_read_by(Client::Librdkafka), (0, expected.to_owned()));
+}
+
+#[test]
+fn librdkafka_takes_topic_level_keys_with_their_prefix() {
+    for (text, expected) in [
+        ("acks=all topic.request.required.acks=1", "acks=1"),
+        ("topic.acks=1 acks=all", "acks=all"),
+        ("topic.compression.codec=lz4 compression.type=gzip", "compression.type=lz4"),
+        ("compression.type=gzip topic.compression.codec=inherit", "compression.type=gzip"),
+        ("topic.partitioner=random topic.linger.ms=9", "partitioner=random"),
+    ] {
+        assert_eq!(read(&text.replace(' ', "\n")), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_setting_of_an_ini_file_is_used_only_if_the_sections_agree() {
+    for (text, expected) in [
+        ("[cluster] bootstrap.servers=a [producer] acks=1 ;acks=0", "acks=1 bootstrap.servers=a"),
+        ("[producer] linger.ms=3 [DEFAULT] linger.ms=5 acks=1", "acks=1 linger.ms=3"),
+        ("[a] acks=all [b] acks=-1 [a] acks=1 acks=all", "acks=all"),
+        ("[producer] acks=1 [consumer] client.id=c retries=1 [http] retries=3", "acks=1"),
+        ("[consumer] bootstrap.servers=a", "bootstrap.servers=a"),
+        ("[producer] acks=all [metrics_producer] acks=1", "acks=?"),
+        ("[producer] acks=all [metrics_producer] acks=all linger.ms=0", "acks=all linger.ms=?"),
+        ("[a] linger.ms=1 [b] queue.buffering.max.ms=2", "linger.ms=?"),
+        ("linger.ms=1 [eu:prod] linger.ms=2", "linger.ms=?"),
+        (
+            "[test] bootstrap.servers=a [prod] metadata.broker.list=b",
+            "bootstrap.servers=? metadata.broker.list=?",
+        ),
+        (
+            "client.id=c [test] bootstrap.servers=a [prod] bootstrap.servers=b sasl.username=u",
+            "bootstrap.servers=? client.id=c sasl.username=?",
+        ),
+    ] {
+        assert_eq!(read(&text.replace(' ', "\n")), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_file_whose_settings_are_all_under_another_name_or_in_a_block_is_refused() {
+    let driver = "driverClass: K\ncommonConfig: |\n  bootstrap.servers=a:1\nproducerConfig: |\n  \
+                  acks=1\n  linger.ms=2";
+    for (file, text, words) in [
+        (
+            "f.json",
+            r#"{"Kafka": {"Producer": {"LingerMs": 2}}}"#,
+            "f.json:1: Kafka.Producer.LingerMs",
+        ),
+        ("f", "KAFKA_PRODUCER_LINGERMS=2", "does not read linger.ms"),
+        ("f", "bootstrap.servers=a:1\nmp.messaging.outgoing.a.retries=2", "f:2: mp."),
+        ("f", "kafka.bootstrap.servers=a:1", "does not read bootstrap.servers"),
+        ("f", "spring.kafka.bootstrap-servers=a:1\napp.kafka.acks=1", "f:2: app.kafka.acks"),
+        ("f.yml", "linger_ms: 5", "does not read linger.ms"),
+        ("f.yml", "data:\n  app.properties: |\n    a=1\n    linger.ms=2", "inside a block"),
+        ("f.yml", driver, "producerConfig: ackmark does not read acks inside"),
+        ("f.yml", driver, "omb:WORKLOAD.yaml"),
+    ] {
+        assert_eq!(as_producer_config(file, text), Ok(()), "{text}");
+        let refusal = parse(&[], file, text).unwrap().refusal.expect(text);
+        assert!(refusal.contains(words) && refusal.contains("--producer-config"), "{refusal}");
+    }
+    for text in [
+        "bootstrap.servers=a:1\nhttp.retries=3\nimport.batch-size=9\nkafka.consumer.retries=1",
+        "bootstrap.servers=a:1\nschema.registry.ssl.truststore.location=a\n;linger.ms=5",
+        "spring.kafka.bootstrap-servers=a:1\napp.kafka.topic.compression-type=lz4",
+        "spring.kafka.consumer.bootstrap-servers=a:1\nserver.ssl.key-password=p",
+        "connector.class=A\nschema.history.internal.producer.acks=1",
+    ] {
+        assert_eq!(parse(&[], "f", text).unwrap().refusal, None, "{text}");
+    }
+}
+
+#[test]
+fn in_a_plain_file_a_placeholder_with_a_default_has_that_value() {
+    for (value, expected) in [
+        ("${UNSET:-a:1}", "a:1"),
+        ("${UNSET:a:1},${app.host:b}:${port:2}", "a:1,b:2"),
+        ("${HOST:-a}:${env:UNSET:-1}", "h:1"),
+        ("${UNSET:${EMPTY:=a}}", "a"),
+        ("${HOST}", "${HOST}"),
+        ("${file:/path:key}", "${file:/path:key}"),
+        ("${MY_FILES:key}\nconfig.providers=MY_FILES", "${MY_FILES:key} config.providers=MY_FILES"),
+    ] {
+        let read =
+            parse(&[("HOST", "h"), ("EMPTY", "")], "f", &format!("bootstrap.servers={value}"));
+        assert_eq!(shown(read), format!("bootstrap.servers={expected}"));
+    }
+}
+
+#[test]
+fn a_message_says_what_is_unusual_about_a_value_that_it_hides() {
+    for (value, words) in [
+        ("\"secret:1\"", "quotes"),
+        ("${secret}:1", "placeholder"),
+        ("{{ secret }}", "placeholder"),
+        ("5 # secret", "comment"),
+        ("secret;", "semicolon"),
+        ("5 secret", "space"),
+    ] {
+        let message = Setting::new("f:1", Some("key"), value.to_owned()).quoted();
+        assert!(message.contains(words) && !message.contains("secret"), "{message}");
+    }
+}
+
+#[test]
+fn an_oversized_log_is_refused_and_a_large_one_is_read() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, block("Producer", "a", "1")).unwrap();
+    file.as_file().set_len(2 << 20).unwrap();
+    assert_eq!(text_or_log(file.path()).unwrap().len(), 2 << 20);
+    file.as_file().set_len(1 << 30).unwrap();
+    assert!(text_or_log(file.path()).unwrap_err().to_string().contains("less than 256 MiB"));
+}
+
+#[test]
 fn yaml_is_read_far_beyond_real_files_and_refused_beyond_its_limits() {
     let beside = |rest: String| read(&format!("spring:\n  kafka.producer.acks: 1\n{rest}"));
     let lines = |count: usize, line: fn(usize) -> String| (1..count).map(line).collect::<String>();

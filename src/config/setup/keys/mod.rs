@@ -66,17 +66,6 @@ impl Client {
     pub(crate) fn key(self, name: &str) -> Option<&'static Key> {
         self.keys().iter().find(|key| key.names.contains(&name))
     }
-
-    /// Returns the client library that knows more of the keys `names` than the other does, or
-    /// `None` for a tie.
-    pub(crate) fn of_keys(names: &[String]) -> Option<Client> {
-        let known = |client: Client| names.iter().filter(|name| client.key(name).is_some()).count();
-        match known(Client::Java).cmp(&known(Client::Librdkafka)) {
-            std::cmp::Ordering::Greater => Some(Client::Java),
-            std::cmp::Ordering::Less => Some(Client::Librdkafka),
-            std::cmp::Ordering::Equal => None,
-        }
-    }
 }
 
 #[cfg(test)]
