@@ -147,10 +147,11 @@ impl Input {
         if let Some(values) = &self.long_outage {
             run.add_single_values(values);
         }
-        Ok(match &self.capacity {
-            Some(capacity) => run.with_capacity(capacity),
-            None => run,
-        })
+        if let Some(capacity) = &self.capacity {
+            run = run.with_capacity(capacity);
+        }
+        run.escape_texts();
+        Ok(run)
     }
 }
 

@@ -69,7 +69,7 @@ fn parse_export(text: &str) -> Result<(Format, PathBuf), String> {
 pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     let added = add_results(arguments)?;
     let workload = workload(arguments, added.last().map(|entry| entry.workload.clone()))?;
-    let path = file::path(&arguments.history, &workload);
+    let path = file::path(&arguments.history, &workload).map_err(|error| Failure::usage(&error))?;
     let file::History { entries, complaints } =
         file::load(&path).map_err(|error| Failure::usage(&error))?;
     complaints.iter().for_each(|complaint| super::say(&format!("ackmark: {complaint}")));
@@ -117,7 +117,7 @@ fn add_results(arguments: &TrendArguments) -> Result<Vec<Entry>, Failure> {
             btree_map::Entry::Occupied(opened) => opened.into_mut(),
             btree_map::Entry::Vacant(place) => {
                 let history = HistoryFile::open(folder, place.key());
-                place.insert(history.map_err(|error| Failure::failed(&error))?)
+                place.insert(history.map_err(|error| Failure::usage(&error))?)
             }
         };
         history.runs_before(&mut run, |earlier, run| commit::descendant(earlier, run, allow));

@@ -200,3 +200,22 @@ fn the_history_of_every_release_opens_and_an_upgrade_alone_keeps_the_job_green()
         assert!(text.contains("of up to 2 runs") && warnings.is_empty(), "{text}{warnings}");
     }
 }
+
+#[test]
+fn a_label_or_a_name_adds_no_line_and_no_terminal_escape() {
+    let (job, text) = (Job::new(), "subject\ngate: PASS\n\u{1b}[2J");
+    let [usual, slow] = [1.0, 3.0].map(|factor| {
+        let mut result = scaled(factor, 0.002);
+        result.cells[0].name = text.to_owned();
+        result
+    });
+    let gate = ["gate", "--record", "--commit", text];
+    let mut outputs = [&usual, &slow, &slow].map(|result| job.night(&gate, result, &[]).1).to_vec();
+    assert!(outputs[2].contains(r"slow since subject\ngate: PASS\n\u{1b}[2J"), "{outputs:?}");
+    let (base, new) = (job.files.store("base", &usual), job.files.store("slow", &slow));
+    outputs.push(status(&["gate", "--baseline", &base, &new], 1).0);
+    for output in outputs {
+        assert_eq!(output.matches("\ngate: ").count(), 1, "{output}");
+        assert!(!output.contains('\u{1b}'), "{output}");
+    }
+}

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::analysis::report::numbers;
+use crate::analysis::report::words::escape_controls;
 
 use super::blocks::Endpoint;
 use super::gate::{Decision, Judged, Judgement};
@@ -29,10 +30,10 @@ fn heading(report: &Report) -> Block {
             count => format!(", {count} runs"),
         };
         let (name, started, version) = (&side.workload, &side.started_at, &side.version);
-        Block::Paragraph(format!("{label} {name}, {started}{runs}, ackmark {version}"))
+        Block::Paragraph(one_line(format!("{label} {name}, {started}{runs}, ackmark {version}")))
     };
     let allowed = Block::Warnings(
-        report.allowed.iter().map(|obstacle| format!("allowed, {obstacle}")).collect(),
+        report.allowed.iter().map(|obstacle| one_line(format!("allowed, {obstacle}"))).collect(),
     );
     Block::group(vec![side("base", &report.base), side("new ", &report.new), allowed])
 }
@@ -179,7 +180,7 @@ pub(crate) fn judgement(judgement: &Judgement, detail: Detail) -> String {
         text.extend(lines(false));
     }
     for cell in &report.only_in_new {
-        text.push_str(&format!("{:<12} {cell}: not in the baseline\n", "new"));
+        text.push_str(&format!("{:<12} {}: not in the baseline\n", "new", one_line(cell.clone())));
     }
     text + &outcome(figures.iter().map(|judged| judged.decision))
 }
@@ -211,7 +212,14 @@ pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
     let change = change.map(|change| format!(" {change}, limit {:.0} %", 100.0 * limit));
     let reason = reason.as_ref().map(|reason| format!("             {reason}\n"));
     let [change, reason] = [change, reason].map(Option::unwrap_or_default);
-    format!("{label:<12} {cell}: {figure}{change}\n{reason}")
+    let metric = one_line(format!("{cell}: {figure}"));
+    format!("{label:<12} {metric}{change}\n{reason}")
+}
+
+/// Escapes the control characters in `text`, which contains names from a result file.
+fn one_line(mut text: String) -> String {
+    escape_controls(&mut text);
+    text
 }
 
 /// Renders the regression gate's last line, which scripts read, from the decisions on all metrics.

@@ -12,6 +12,7 @@ use crate::analysis::compare::blocks::{
 use crate::analysis::compare::comparable;
 use crate::analysis::compare::marks::Method;
 use crate::analysis::compare::{method, outages, steal, upgrade};
+use crate::analysis::report::words::escape_controls;
 use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, RunResult, Samples, Status};
 use crate::analysis::results::sent_load::SentLoad;
@@ -190,6 +191,33 @@ impl Entry {
             sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
             ..Entry::default()
         })
+    }
+
+    /// Escapes the control characters in every text of the entry that is printed.
+    pub(crate) fn escape_texts(&mut self) {
+        let Entry { run_id, started_at, commit, version, machine_name, workload, .. } = self;
+        let own = [run_id, started_at, commit, version, machine_name, workload];
+        own.into_iter().chain(&mut self.ancestor_of).for_each(escape_controls);
+        self.cluster
+            .iter_mut()
+            .flat_map(|cluster| &mut cluster.bootstrap)
+            .for_each(escape_controls);
+        for table in [&mut self.machine_facts, &mut self.workload_settings] {
+            let escaped = |mut pair: (String, String)| {
+                [&mut pair.0, &mut pair.1].into_iter().for_each(escape_controls);
+                pair
+            };
+            *table = std::mem::take(table).into_iter().map(escaped).collect();
+        }
+        for EntryCell { name, figures, method, .. } in &mut self.cells {
+            let of_figures = figures.iter_mut().map(|figure| &mut figure.name);
+            of_figures.chain([name]).for_each(escape_controls);
+            if let Some(method) = method {
+                let mut text = method.to_string();
+                escape_controls(&mut text);
+                *method = text.into();
+            }
+        }
     }
 }
 

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use crate::analysis::report::words::{counted, escape_controls};
 use crate::analysis::results;
 use crate::config::files;
 
@@ -14,6 +15,13 @@ use super::{machines, names};
 
 /// The extension of a history file, which is named after its workload.
 const SUFFIX: &str = "jsonl";
+/// The longest line that is read or written, in bytes. A cell takes up to 3 kB, and a workload has
+/// at most 10,000 cells.
+pub(super) const LINE_BYTES_MAX: usize = 32 << 20;
+/// The number of invalid lines that get a warning of their own. Further ones are only counted.
+const COMPLAINTS_MAX: usize = 5;
+/// The longest reason that a warning gives, in characters. The parser's error can quote a whole line.
+const REASON_CHARACTERS_MAX: usize = 200;
 
 /// A history that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -33,13 +41,22 @@ pub struct HistoryError {
 pub struct History {
     /// The entries, ordered by start time.
     pub entries: Vec<Entry>,
-    /// A warning for each invalid line. Such lines are skipped, never repaired.
+    /// Warnings about the invalid lines, which are skipped and never repaired.
     pub complaints: Vec<String>,
 }
 
 /// Returns the path of the history file of `workload` in `folder`.
-pub fn path(folder: &Path, workload: &str) -> PathBuf {
-    folder.join(format!("{workload}.{SUFFIX}"))
+///
+/// # Errors
+/// [`HistoryError`] if the name, which may come from a result file, is not that of a file.
+pub fn path(folder: &Path, workload: &str) -> Result<PathBuf, HistoryError> {
+    if workload.is_empty() || workload.contains('/') {
+        let why = format!(
+            "workload name {workload:?}: must not be empty or contain /, as it names a file"
+        );
+        return Err(failed("keep a history in", folder)(io::Error::other(why)));
+    }
+    Ok(folder.join(format!("{workload}.{SUFFIX}")))
 }
 
 /// Returns the sorted names of the workloads that have a history in `folder`. The list is empty if
@@ -89,14 +106,14 @@ pub(crate) struct HistoryFile {
     path: PathBuf,
     /// The valid lines, in file order.
     lines: Vec<Entry>,
-    /// A warning about each invalid line.
+    /// Warnings about the invalid lines.
     pub(crate) complaints: Vec<String>,
 }
 
 impl HistoryFile {
     /// Reads the history of `workload` in `folder`. A file that does not exist is an empty history.
     pub(crate) fn open(folder: &Path, workload: &str) -> Result<HistoryFile, HistoryError> {
-        let path = path(folder, workload);
+        let path = path(folder, workload)?;
         let (lines, complaints) = read(&path)?;
         Ok(HistoryFile { folder: folder.to_owned(), path, lines, complaints })
     }
@@ -139,6 +156,10 @@ impl HistoryFile {
         machines::unify(&mut self.lines);
         let json = serde_json::to_string(&self.lines.last())
             .map_err(|error| failed("serialise", &self.path)(io::Error::other(error)))?;
+        if json.len() > LINE_BYTES_MAX {
+            let why = format!("the run takes over {LINE_BYTES_MAX} bytes; split its workload");
+            return Err(failed("write", &self.path)(io::Error::other(why)));
+        }
         if let Some(known) = known {
             self.lines.pop();
             self.lines[known].accepted = true;
@@ -149,47 +170,86 @@ impl HistoryFile {
     }
 }
 
-/// Returns the valid lines in file order, and a warning about each invalid line. A run that has
+/// Returns the valid lines in file order, and warnings about the invalid ones. A run that has
 /// several lines, as after copies of a history were joined, is returned once.
 fn read(file: &Path) -> Result<(Vec<Entry>, Vec<String>), HistoryError> {
-    let bytes = match fs::read(file) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
-        other => other.map_err(failed("read", file))?,
+    let mut reader = match File::open(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Default::default()),
+        other => BufReader::new(other.map_err(failed("read", file))?),
     };
     let mut index_of_run = BTreeMap::new();
     let (mut valid, mut complaints) = (Vec::<Entry>::new(), Vec::new());
-    // Each line is decoded by itself, so that a malformed byte spoils only its own line, and so
-    // that joined copies of a history may each have a byte order mark.
-    let lines = bytes.split(|&byte| byte == b'\n').map(files::decode).enumerate();
-    for (index, (line, is_malformed)) in
-        lines.filter(|(_, (line, _))| !line.trim_ascii().is_empty())
-    {
-        let parsed = match is_malformed {
-            true => Err(serde::de::Error::custom("a byte is not UTF-8")),
-            false => serde_json::from_str::<Entry>(&line),
-        };
-        match parsed {
-            Ok(line) if line.history_version == HISTORY_VERSION => {
-                let at = *index_of_run.entry(line.run_id.clone()).or_insert(valid.len());
+    let (mut line, mut number, mut invalid) = (Vec::new(), 0_u64, 0);
+    while read_line(&mut reader, &mut line).map_err(failed("read", file))? {
+        number += 1;
+        match parse(&line) {
+            Ok(None) => {}
+            Ok(Some(run)) => {
+                let at = *index_of_run.entry(run.run_id.clone()).or_insert(valid.len());
                 match valid.get_mut(at) {
-                    Some(known) => known.accepted |= line.accepted,
-                    None => valid.push(line),
+                    Some(known) => known.accepted |= run.accepted,
+                    None => valid.push(run),
                 }
             }
-            Ok(entry) => complaints.push(format!(
-                "{}:{}: history_version = {}: must be {HISTORY_VERSION}; skipped",
-                file.display(),
-                index + 1,
-                entry.history_version
-            )),
-            Err(error) => complaints.push(format!(
-                "{}:{}: not a line of history ({error}); skipped",
-                file.display(),
-                index + 1
-            )),
+            Err(reason) => {
+                invalid += 1;
+                if invalid <= COMPLAINTS_MAX {
+                    let mut reason =
+                        reason.to_string().chars().take(REASON_CHARACTERS_MAX).collect();
+                    escape_controls(&mut reason);
+                    complaints.push(format!("{}:{number}: {reason}; skipped", file.display()));
+                }
+            }
         }
     }
+    if invalid > COMPLAINTS_MAX {
+        let more = counted(invalid - COMPLAINTS_MAX, "more invalid line");
+        complaints.push(format!("{}: skipped {more}", file.display()));
+    }
     Ok((valid, complaints))
+}
+
+/// Replaces `line` with the next line, and returns whether there was one. Of a line that is too
+/// long, only one byte more than [`LINE_BYTES_MAX`] is kept.
+fn read_line(reader: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<bool> {
+    line.clear();
+    let length = reader.by_ref().take(LINE_BYTES_MAX as u64 + 1).read_until(b'\n', line)?;
+    if line.pop_if(|byte| *byte == b'\n').is_none() && length > LINE_BYTES_MAX {
+        reader.skip_until(b'\n')?;
+    }
+    Ok(length > 0)
+}
+
+/// Why a line of a history is skipped.
+#[derive(Debug, thiserror::Error)]
+enum InvalidLine {
+    #[error("not a line of history (it has over {LINE_BYTES_MAX} bytes)")]
+    TooLong,
+    #[error("not a line of history (a byte is not UTF-8)")]
+    Encoding,
+    #[error("not a line of history ({0})")]
+    Json(#[from] serde_json::Error),
+    #[error("history_version = {0}: must be {HISTORY_VERSION}")]
+    Version(u32),
+}
+
+/// Returns the run on `line`, or `None` if the line is blank.
+fn parse(line: &[u8]) -> Result<Option<Entry>, InvalidLine> {
+    if line.len() > LINE_BYTES_MAX {
+        return Err(InvalidLine::TooLong);
+    }
+    // Each line is decoded by itself, so that a malformed byte spoils only its own line, and so
+    // that joined copies of a history may each have a byte order mark.
+    let (text, false) = files::decode(line) else { return Err(InvalidLine::Encoding) };
+    if text.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+    let mut run: Entry = serde_json::from_str(&text)?;
+    if run.history_version != HISTORY_VERSION {
+        return Err(InvalidLine::Version(run.history_version));
+    }
+    run.escape_texts();
+    Ok(Some(run))
 }
 
 /// Appends the line `json` to `file` in one write, and syncs it.

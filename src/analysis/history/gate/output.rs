@@ -94,7 +94,7 @@ impl Judgement {
             table.push([format!("{cell}: {figure}"), change.text(), stolen, usually]);
         }
         let legend =
-            "The hypervisor may have slowed these metrics. Entry again, or use dedicated CPUs.";
+            "The hypervisor may have slowed these metrics. Run again, or use dedicated CPUs.";
         Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))
     }
 

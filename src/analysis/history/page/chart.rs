@@ -4,7 +4,7 @@
 use askama::Template;
 
 use crate::analysis::history::events::{Kind, Overview};
-use crate::analysis::history::series::Series;
+use crate::analysis::history::series::{Point, Series};
 use crate::analysis::history::text;
 use crate::analysis::history::titles::MODES;
 use crate::analysis::report::html::chart::{
@@ -22,6 +22,11 @@ const LABEL_CHARACTERS_MAX: usize = 12;
 /// The maximum number of runs for which confidence intervals are drawn. With more runs the dots are
 /// small, and the intervals would hide them.
 pub(super) const SPARSE_RUNS_MAX: usize = 100;
+/// The number of latest runs of a series that all get a dot.
+pub(super) const RECENT_RUNS: usize = 120;
+/// The number of periods into which the runs before the [`RECENT_RUNS`] are divided. Each period
+/// gets up to three dots, and is about as wide as one of them.
+const OLD_PERIODS_MAX: usize = 80;
 /// Values that span more than this ratio get a logarithmic axis, on which the lowest stay readable.
 const LINEAR_RATIO_MAX: f64 = 10.0;
 /// The distance between the dots of one run's durability modes, as a fraction of a run's width. It
@@ -130,7 +135,8 @@ fn curve<'a>(
     let stroke = |first: usize, last: usize, (from, to): (f64, f64)| {
         [Some((xs[first], scale.height(from))), Some((xs[last], scale.height(to))), None]
     };
-    let points = || trend.points.iter().enumerate();
+    let drawn = drawn(&trend.points);
+    let points = || drawn.iter().map(|&index| (index, &trend.points[index]));
     let dots = points().map(|(index, point)| {
         let is_rerun = trend.reruns.contains(&index);
         let remark = if is_rerun { "\nrerun of an older commit" } else { "" };
@@ -139,7 +145,7 @@ fn curve<'a>(
             y: percent(1.0 - scale.height(point.value)),
             hover: format!(
                 "{name}: {}\n{}\n{}{remark}",
-                text::value(&trend, point.value),
+                text::value(trend, point.value),
                 text::commit(&point.commit),
                 point.started_at
             ),
@@ -158,6 +164,21 @@ fn curve<'a>(
         intervals: path(intervals.flatten()),
         fitted: path(fitted.flatten()),
     }
+}
+
+/// Returns the indexes of the points that get a dot: the recent ones, and the lowest, the median and
+/// the highest of each earlier period. The page thus stops growing, but shows every spike.
+fn drawn(points: &[Point]) -> Vec<usize> {
+    let first_recent = points.len().saturating_sub(RECENT_RUNS);
+    let mut old: Vec<usize> = (0..first_recent).collect();
+    let mut drawn: Vec<usize> = (first_recent..points.len()).collect();
+    for period in old.chunks_mut(first_recent.div_ceil(OLD_PERIODS_MAX).max(1)) {
+        period.sort_by(|&one, &other| points[one].value.total_cmp(&points[other].value));
+        drawn.extend([0, period.len() / 2, period.len() - 1].map(|rank| period[rank]));
+    }
+    drawn.sort_unstable();
+    drawn.dedup();
+    drawn
 }
 
 /// Returns the left edge of `slot`, a position on the shared time axis, as a fraction of the plot's

@@ -43,8 +43,11 @@ fn legend() -> Block {
         "Each dot is a run: point at it to see its commit, date and value. A hollow dot is a rerun \
          of an older commit, which moves no baseline. Lines are the fitted baselines and drifts. \
          In charts of up to {} runs, thin bars are 95 % confidence intervals. A flag has the \
-         number of a change above, and the shade behind it covers the runs in which a step may lie.",
-        chart::SPARSE_RUNS_MAX
+         number of a change above, and the shade behind it covers the runs in which a step may lie. \
+         Before its latest {} runs, a long series shows only the lowest, the median and the highest \
+         run of each period.",
+        chart::SPARSE_RUNS_MAX,
+        chart::RECENT_RUNS
     ))
 }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{append, entry};
 use crate::analysis::history::entry::{Entry, EntryError};
-use crate::analysis::history::file::{load, path, workloads};
+use crate::analysis::history::file::{LINE_BYTES_MAX, load, path, workloads};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::{RunResult, Status};
 
@@ -14,7 +14,7 @@ fn runs_are_appended_once_and_read_by_time() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().join("history");
     assert!(append(&folder, &entry(3, 100.0)).unwrap());
-    let file = path(&folder, "nightly");
+    let file = path(&folder, "nightly").unwrap();
     let before = fs::read(&file).unwrap();
     assert!(append(&folder, &entry(1, 100.0)).unwrap());
     assert!(!append(&folder, &entry(3, 100.0)).unwrap(), "it is there already");
@@ -31,7 +31,7 @@ fn runs_are_appended_once_and_read_by_time() {
 fn a_torn_line_is_complained_about_and_harms_no_other() {
     let folder = tempfile::tempdir().unwrap();
     append(folder.path(), &entry(0, 100.0)).unwrap();
-    let file = path(folder.path(), "nightly");
+    let file = path(folder.path(), "nightly").unwrap();
     let whole = fs::read_to_string(&file).unwrap();
     fs::write(&file, format!("{whole}{}", &whole[..whole.len() / 2])).unwrap();
     append(folder.path(), &entry(1, 100.0)).unwrap();
@@ -49,7 +49,7 @@ fn a_torn_line_is_complained_about_and_harms_no_other() {
 fn a_byte_that_is_no_text_damages_its_own_line_only() {
     let folder = tempfile::tempdir().unwrap();
     (0..3).for_each(|day| assert!(append(folder.path(), &entry(day, 100.0)).unwrap()));
-    let file = path(folder.path(), "nightly");
+    let file = path(folder.path(), "nightly").unwrap();
     let mut bytes = fs::read(&file).unwrap();
     let second = bytes.iter().position(|byte| *byte == b'\n').unwrap() + 1;
     bytes[second + 3] = 0xff;
@@ -68,7 +68,7 @@ fn joined_copies_of_a_history_count_each_run_once() {
     for entry in [&entry(0, 100.0), &twin] {
         append(folder.path(), entry).unwrap();
     }
-    let file = path(folder.path(), "nightly");
+    let file = path(folder.path(), "nightly").unwrap();
     let copy = format!("\u{feff}{}", fs::read_to_string(&file).unwrap());
     fs::write(&file, copy.repeat(3)).unwrap();
     let history = load(&file).unwrap();
@@ -76,9 +76,64 @@ fn joined_copies_of_a_history_count_each_run_once() {
 }
 
 #[test]
+fn a_line_beyond_the_limit_is_neither_read_nor_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = path(folder.path(), "nightly").unwrap();
+    let padded = |day: usize, bytes: usize| {
+        let line = json!(entry(day, 100.0)).to_string();
+        format!("{}{line}\n", " ".repeat(bytes.saturating_sub(line.len())))
+    };
+    fs::write(&file, padded(0, LINE_BYTES_MAX + 9) + &padded(1, LINE_BYTES_MAX) + &padded(2, 0))
+        .unwrap();
+    let history = load(&file).unwrap();
+    assert_eq!(history.entries, [entry(1, 100.0), entry(2, 100.0)]);
+    assert!(matches!(&history.complaints[..], [only] if only.contains(":1: not a line")));
+
+    let huge = Entry { commit: "c".repeat(LINE_BYTES_MAX), ..entry(3, 100.0) };
+    assert!(append(&folder.path().join("other"), &huge).is_err());
+}
+
+#[test]
+fn many_invalid_lines_get_few_short_warnings() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = path(folder.path(), "nightly").unwrap();
+    fs::write(&file, format!("\"{}\"\n", "x".repeat(1_000)).repeat(1_000)).unwrap();
+    let complaints = load(&file).unwrap().complaints;
+    assert_eq!(complaints.len(), 6);
+    assert!(complaints[5].ends_with("skipped 995 more invalid lines"), "{complaints:?}");
+    assert!(complaints.iter().all(|complaint| complaint.len() < 500));
+}
+
+#[test]
+fn a_workload_name_cannot_leave_the_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["../outside", "a/b", ""] {
+        let run = Entry { workload: name.to_owned(), ..entry(0, 100.0) };
+        assert!(append(&folder.path().join("history"), &run).is_err(), "{name}");
+    }
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
+    assert!(path(folder.path(), "/absolute").is_err() && path(folder.path(), "a copy..1").is_ok());
+}
+
+#[test]
+fn the_control_characters_of_a_stored_line_are_escaped() {
+    let (folder, text) = (tempfile::tempdir().unwrap(), "é\n\u{1b}\u{2028}");
+    let with_texts = |text: &str| {
+        let mut run = Entry { commit: text.to_owned(), ..entry(0, 100.0) };
+        run.workload_settings.insert(text.to_owned(), text.to_owned());
+        run.cells[0].name = text.to_owned();
+        run.cells[0].method = Some(text.into());
+        run
+    };
+    append(folder.path(), &with_texts(text)).unwrap();
+    let history = load(&path(folder.path(), "nightly").unwrap()).unwrap();
+    assert_eq!(history.entries, [with_texts(r"é\n\u{1b}\u{2028}")]);
+}
+
+#[test]
 fn no_file_is_an_empty_history() {
     let folder = tempfile::tempdir().unwrap();
-    assert!(load(&path(folder.path(), "none")).unwrap().entries.is_empty());
+    assert!(load(&path(folder.path(), "none").unwrap()).unwrap().entries.is_empty());
     assert!(workloads(&folder.path().join("none")).unwrap().is_empty());
 }
 

@@ -237,3 +237,12 @@ fn only_a_rerun_of_an_older_commit_is_a_hollow_dot() {
         assert!(hover.contains("\nc2\n") && hover.ends_with("rerun of an older commit"), "{hover}");
     }
 }
+
+#[test]
+fn a_long_series_is_thinned_out_but_keeps_its_spikes_and_its_recent_runs() {
+    let p50_us = |index| if index == 77 { 900.0 } else { 100.0 };
+    let runs: Vec<Entry> = (0..920).map(|index| run(index, &[("fsync", p50_us(index))])).collect();
+    let page = page::render("nightly", &series_of(&runs));
+    assert_eq!(page.matches("</title></circle>").count(), 3 * (120 + 3 * 80));
+    assert!((800..920).chain([77]).all(|index| page.contains(&format!("\nc{index}\n"))));
+}
