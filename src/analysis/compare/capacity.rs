@@ -83,7 +83,7 @@ fn decide(base: &CapacityFigure, new: &CapacityFigure, limit: f64) -> (Verdict, 
         _ => Verdict::TooNoisy,
     };
     let decision = match verdict {
-        _ if base.holds_per_s <= (1.0 + limit) * new.holds_per_s => Decision::Pass,
+        _ if new.holds_per_s >= (1.0 - limit) * base.holds_per_s => Decision::Pass,
         Verdict::Worse => Decision::Regression,
         _ => Decision::Inconclusive,
     };
@@ -108,6 +108,8 @@ mod tests {
         for (holds, fails, expected) in [
             (150.0, None, Decision::Pass),
             (95.0, Some(99.0), Decision::Pass),
+            (90.5, Some(99.0), Decision::Pass),
+            (89.5, Some(99.0), Decision::Regression),
             (85.0, Some(105.0), Decision::Inconclusive),
             (50.0, None, Decision::Inconclusive),
             (80.0, Some(100.0), Decision::Regression),

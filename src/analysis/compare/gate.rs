@@ -18,7 +18,7 @@ use super::verdict::Verdict;
 /// a measurement.
 const SEARCH_ERROR: f64 = 0.15;
 
-/// The largest allowed regressions, as fractions: 0.1 is 10 %.
+/// The largest allowed regressions, as fractions of the baseline: 0.1 is 10 %.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Limits {
     /// The limit for a median, a p90 or a rate.
@@ -31,6 +31,18 @@ impl Limits {
     pub(crate) fn of(&self, metric: Metric) -> f64 {
         if metric.is_tail() { self.max_tail_regression } else { self.max_regression }
     }
+}
+
+/// Converts a regression, as a fraction of the baseline, to the fraction by which the *cost* rises.
+/// The cost of a rate is the time per record, so a rate that falls by 50 % costs 100 % more.
+pub(crate) fn cost_rise(regression: f64, is_rate: bool) -> f64 {
+    // No rate falls by more than 100 %, so such a limit becomes a finite cost that none reaches.
+    if is_rate { regression / (1.0 - regression).max(f64::EPSILON) } else { regression }
+}
+
+/// Converts a rise of the cost back to a fraction of the baseline; see [`cost_rise`].
+pub(crate) fn regression(cost_rise: f64, is_rate: bool) -> f64 {
+    if is_rate { 1.0 - (1.0 + cost_rise).recip() } else { cost_rise }
 }
 
 /// The regression gate's decision on one metric, or on all of them.
@@ -132,7 +144,7 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
         let reason = row.reason.clone().unwrap_or_else(|| Reason::note("no samples"));
         return (Decision::NotJudged, Some(reason));
     };
-    let allowed = limit.ln_1p();
+    let allowed = cost_rise(limit, row.bigger_is_better).ln_1p();
     let (_, high) = estimate.interval();
     if row.verdict == Verdict::Worse && estimate.log > allowed {
         return match &row.reason {
@@ -156,7 +168,7 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
     let needed = estimate.blocks_needed(row.blocks.0.min(row.blocks.1), allowed);
     let reason = format!(
         "too noisy to exclude a regression of up to {:.0} %; try about {needed} {}",
-        100.0 * high.exp_m1(),
+        100.0 * regression(high.exp_m1(), row.bigger_is_better),
         if paired { "rounds" } else { "repeats on each side" }
     );
     (Decision::Inconclusive, Some(Reason::Note(reason)))

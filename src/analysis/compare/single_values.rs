@@ -59,17 +59,19 @@ pub(crate) fn judge(judgement: &mut Judgement, base: &SingleValues, new: &Single
 /// One slow sync or one wait for a CPU can multiply a time of a few milliseconds, so a time gets the
 /// same absolute allowance as an outage cost that includes the retry backoff.
 fn limit(base: &SingleValue, usual: f64) -> f64 {
-    let stall = if base.unit == Unit::Nanoseconds { RETRY_BACKOFF_NS / base.value } else { 0.0 };
-    usual.max(FACTOR_MAX - 1.0 + stall)
+    usual.max(match base.unit {
+        Unit::Nanoseconds => FACTOR_MAX - 1.0 + RETRY_BACKOFF_NS / base.value,
+        Unit::RecordsPerSecond => 1.0 - FACTOR_MAX.recip(),
+    })
 }
 
 fn decide(base: &SingleValue, new: Option<f64>, limit: f64) -> Decision {
     let Some(new) = new else { return Decision::NotJudged };
-    let worsening = match base.unit {
-        Unit::Nanoseconds => new / base.value,
-        Unit::RecordsPerSecond => base.value / new,
+    let has_regressed = match base.unit {
+        Unit::Nanoseconds => new / base.value > 1.0 + limit,
+        Unit::RecordsPerSecond => new / base.value < 1.0 - limit,
     };
-    if worsening > 1.0 + limit { Decision::Regression } else { Decision::Pass }
+    if has_regressed { Decision::Regression } else { Decision::Pass }
 }
 
 fn row(base: &SingleValue, new: Option<f64>, decision: Decision) -> Row {

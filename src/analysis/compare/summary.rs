@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::gate::{Decision, Judged};
+use super::gate::{Decision, Judged, cost_rise};
 
 /// Which metrics the regression gate lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,6 +46,10 @@ impl Change {
     fn worsening(&self) -> f64 {
         if self.is_rate { self.ratio.recip() } else { self.ratio }
     }
+
+    fn is_beyond_limit(&self) -> bool {
+        self.worsening() > 1.0 + cost_rise(self.limit, self.is_rate)
+    }
 }
 
 /// Renders the first line of the regression gate's output, with the overall decision and how many
@@ -84,7 +88,7 @@ pub(crate) fn undecided(
     let mut beyond_limit = Vec::new();
     for (doubt, change) in metrics {
         *counts.entry(doubt).or_default() += 1;
-        beyond_limit.extend(change.filter(|change| change.worsening() > 1.0 + change.limit));
+        beyond_limit.extend(change.filter(Change::is_beyond_limit));
     }
     let counts: Vec<String> =
         counts.iter().map(|(doubt, count)| format!("{count} {}", doubt.words())).collect();

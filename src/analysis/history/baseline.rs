@@ -47,7 +47,7 @@ pub(super) const ERROR_MIN: f64 = 0.0005;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
     pub(super) kind: MetricKind,
-    /// The largest regression that passes, as a fraction.
+    /// The largest rise of the latency, or of a rate's time per record, that passes, as a fraction.
     pub(super) limit: f64,
     /// Whether one step of the retry backoff is allowed in addition to `limit`.
     pub(super) includes_backoff: bool,

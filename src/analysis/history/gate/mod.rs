@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::analysis::compare::blocks::Endpoint;
 use crate::analysis::compare::comparable::Kind;
-use crate::analysis::compare::gate::{Decision, Judged, Limits};
+use crate::analysis::compare::gate::{Decision, Judged, Limits, cost_rise, regression};
 use crate::analysis::compare::reason::Reason;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
@@ -113,7 +113,7 @@ struct Change {
     runs: usize,
     /// The standard deviation between runs, as a fraction of the value.
     noise: Option<f64>,
-    /// The smallest regression that would fail a single run, as a fraction.
+    /// The smallest regression that would fail a single run, as a fraction of the baseline.
     detectable: f64,
     /// Whether the run was accepted as this metric's new baseline.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -131,6 +131,7 @@ struct Change {
 struct GatedMetric {
     name: String,
     limit: f64,
+    is_rate: bool,
     kind: MetricKind,
     /// Whether this is a consumer latency that was measured together with acknowledgement
     /// latencies. Both kinds mostly vary together, so this metric adds few false alarms and is not
@@ -232,6 +233,7 @@ fn gated(run: &Entry, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetri
         let single = |figure: &Figure| GatedMetric {
             name: figure.name.clone(),
             limit: options.limits.max_regression,
+            is_rate: figure.bigger_is_better,
             kind: MetricKind::FewEvents,
             shares_noise: false,
             is_single_time: !figure.bigger_is_better,
@@ -246,6 +248,7 @@ fn gated(run: &Entry, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetri
     let of_load = latencies.chain([Metric::Rate]).map(|metric| GatedMetric {
         name: metric.name(),
         limit: options.limits.of(metric),
+        is_rate: metric == Metric::Rate,
         kind: if metric.is_tail() { MetricKind::FewEvents } else { MetricKind::Median },
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
@@ -256,6 +259,7 @@ fn gated(run: &Entry, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetri
     let of_outages = of_outages.map(|figure| GatedMetric {
         name: figure.name.clone(),
         limit: options.limits.max_regression,
+        is_rate: false,
         kind: if figure.interval.is_some() { MetricKind::Outage } else { MetricKind::FewEvents },
         shares_noise: false,
         is_single_time: false,
@@ -273,7 +277,7 @@ fn row(
     let (name, limit) = (gated.name.clone(), gated.limit);
     let mut level = MetricGate::new(Rules {
         kind: gated.kind,
-        limit: limit.max(options.same_within),
+        limit: cost_rise(limit.max(options.same_within), gated.is_rate),
         includes_backoff: gated.is_single_time || outages::includes_backoff(&name),
         metrics,
     });
@@ -305,7 +309,8 @@ fn row(
             (Decision::Regression, Some(excuse.exceeded(base, figure.bigger_is_better)))
         }
         _ => {
-            let is_beyond = sample.cost - assessment.level > limit.ln_1p();
+            let is_beyond =
+                sample.cost - assessment.level > cost_rise(limit, gated.is_rate).ln_1p();
             (assessment.decision, reason(&assessment, is_beyond).map(Reason::Note))
         }
     };
@@ -317,7 +322,7 @@ fn row(
         runs: assessment.runs,
         noise: assessment.noise,
         steal: assessment.steal,
-        detectable: level.detectable(&sample).exp_m1(),
+        detectable: regression(level.detectable(&sample).exp_m1(), gated.is_rate),
         accepted: excused || (run.accepted && (has_load_changed || level.is_change(&sample))),
         excused,
     });

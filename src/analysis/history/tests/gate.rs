@@ -358,3 +358,14 @@ fn a_file_that_an_upgrade_reads_differently_keeps_its_history() {
         assert_eq!(judged(&history, &run).decision, expected);
     }
 }
+
+#[test]
+fn the_limit_of_a_rate_is_a_fraction_of_its_baseline() {
+    for (limit, rate, fails) in [(0.5, 1_020.0, false), (0.5, 980.0, true), (1.0, 1.0, false)] {
+        let mut run = run(20, 100.0);
+        run.cells[0].figures[3].value = rate;
+        let limits = Limits { max_regression: limit, max_tail_regression: 0.25 };
+        let judgement = judge(&steady(20), &run, &Options { limits, ..options() });
+        assert_eq!(judgement.decision, Outcome::Judged(if fails { Regression } else { Pass }));
+    }
+}
