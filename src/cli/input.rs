@@ -6,11 +6,14 @@ use std::path::{Path, PathBuf};
 
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::history::entry::Entry;
+use crate::analysis::report::words::escape_controls;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::single_values::SingleValues;
+use crate::runtime::measure::environment::OtherWork;
 use crate::studies::isr_cost;
+use crate::studies::shared::questions::cautions;
 use crate::studies::shared::stored;
 
 use super::exit::Failure;
@@ -122,6 +125,21 @@ impl Input {
         !(self.is_isr_cost() && self.results.iter().all(|(_, result)| is_long_outage(result)))
     }
 
+    /// Describes what else used the disks or the CPUs on which the brokers ran. The brokers of an
+    /// external cluster are themselves other processes, so nothing is known about such a cluster.
+    pub(super) fn disturbances(&self) -> Vec<String> {
+        let results = self.results.iter().map(|(_, result)| result);
+        let results = results.filter(|result| !result.environment.measured_cluster().is_external());
+        let work = results.clone().flat_map(|result| result.environment.other_work.items());
+        let mut found: Vec<String> = work.map(OtherWork::describe).collect();
+        // Each result of a survey repeats the work that was found before the first.
+        found.sort_unstable();
+        found.dedup();
+        found.extend(cautions::disturbed(results.flat_map(|result| &result.cells), ""));
+        found.iter_mut().for_each(escape_controls);
+        found
+    }
+
     /// Builds the history entry of the input, which was measured at `commit`.
     pub(super) fn run(&self, commit: &str, allow: &[Kind]) -> Result<Entry, Failure> {
         let mut runs = Vec::new();
@@ -150,6 +168,7 @@ impl Input {
         if let Some(capacity) = &self.capacity {
             run = run.with_capacity(capacity);
         }
+        run.disturbances = self.disturbances();
         run.escape_texts();
         Ok(run)
     }

@@ -12,7 +12,7 @@ use crate::analysis::history::entry::Entry;
 use crate::analysis::history::export::Format;
 use crate::analysis::history::file::HistoryFile;
 use crate::analysis::history::series::Joining;
-use crate::analysis::history::{file, page, text, trend};
+use crate::analysis::history::{file, mismatch, page, text, trend};
 use crate::config::files::expand_home;
 
 use super::commit::{self, Commit};
@@ -93,7 +93,7 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     };
     let trends = LazyCell::new(|| analysed(true));
     if let Some(target) = &arguments.html {
-        write(target, &page::render(&workload, &trends))?;
+        write(target, &page::render(&workload, &entries[entries.len() - 1], &trends))?;
     }
     match json {
         true => compare::print_json(&analysed(false))?,
@@ -120,7 +120,9 @@ fn add_results(arguments: &TrendArguments) -> Result<Vec<Entry>, Failure> {
                 place.insert(history.map_err(|error| Failure::usage(&error))?)
             }
         };
-        history.runs_before(&mut run, |earlier, run| commit::descendant(earlier, run, allow));
+        let earlier =
+            history.runs_before(&mut run, |earlier, run| commit::descendant(earlier, run, allow));
+        run.needs_acceptance = mismatch::loses_baseline(&earlier, &run, allow);
         let note = run.rerun_note();
         if !history.append(run).map_err(|error| Failure::failed(&error))? {
             super::say(&format!("{}: is in the history already", path.display()));

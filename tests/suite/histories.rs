@@ -78,7 +78,7 @@ impl Job {
 }
 
 #[test]
-fn a_run_that_compared_nothing_fails_by_the_strict_flags_and_is_recorded() {
+fn a_run_that_compared_nothing_fails_unless_it_is_the_first_on_its_machine_and_is_recorded() {
     let usual = scaled(1.0, 0.002);
     let (mut lingering, mut elsewhere, mut moved) = (usual.clone(), usual.clone(), usual.clone());
     lingering.workload.load.insert("linger".to_owned(), json!("5ms"));
@@ -86,7 +86,7 @@ fn a_run_that_compared_nothing_fails_by_the_strict_flags_and_is_recorded() {
     moved.environment.cluster = Fact::from_json(json!({"bootstrap": "localhost:1"}));
     let results = [&usual, &lingering, &elsewhere, &moved, &usual];
     for (flag, expected) in [
-        ("--details", [0, 0, 0, 0, 0]),
+        ("--details", [0, 5, 0, 5, 0]),
         ("--fail-on-inconclusive", [0, 5, 0, 5, 0]),
         ("--require-baseline", [5, 5, 5, 5, 0]),
     ] {
@@ -218,4 +218,31 @@ fn a_label_or_a_name_adds_no_line_and_no_terminal_escape() {
         assert_eq!(output.matches("\ngate: ").count(), 1, "{output}");
         assert!(!output.contains('\u{1b}'), "{output}");
     }
+}
+
+#[test]
+fn a_run_with_a_changed_setting_is_no_baseline_until_it_is_accepted_whoever_recorded_it() {
+    let mut changed = scaled(3.0, 0.002);
+    changed.workload.load.insert("linger".to_owned(), json!("5ms"));
+    for record in [&["gate", "--record"][..], &["trend"]] {
+        let job = Job::new();
+        job.night(record, &scaled(1.0, 0.002), &[]);
+        job.night(record, &changed, &[]);
+        let nights = ["--record", "--allow=workload", "--accept", "--record"];
+        assert_eq!(nights.map(|flag| job.night(&["gate", flag], &changed, &[]).0), [5, 1, 0, 0]);
+    }
+}
+
+#[test]
+fn other_work_on_the_disk_is_named_first_by_the_gate_and_the_trend_page() {
+    let (job, mut slow) = (Job::new(), scaled(3.0, 0.002));
+    slow.environment.other_work = Fact::from_json(json!([{"device": "vda", "cause": "fio"}]));
+    job.night(&["gate", "--record"], &scaled(1.0, 0.002), &[]);
+    let (code, text) = job.night(&["gate", "--record"], &slow, &[]);
+    let disturbance = "Disturbed: vda was busy with other work before the load (fio)";
+    assert!(code == 1 && text.starts_with(disturbance) && !text.contains("--accept"), "{text}");
+    let page = job.files.path("trend.html");
+    status(&["trend", "--history", &job.files.path("history"), "--html", &page], 0);
+    let page = fs::read_to_string(page).unwrap();
+    assert!(page.contains("failed with a REGRESSION") && page.contains(disturbance), "{page}");
 }

@@ -4,7 +4,7 @@
 //! confidence interval excludes such a regression, and is inconclusive otherwise. The overall
 //! decision is also inconclusive if a metric of the baseline was not judged.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::schema::{CellWarning, RunResult, Status};
 
@@ -46,7 +46,7 @@ pub(crate) fn regression(cost_rise: f64, is_rate: bool) -> f64 {
 }
 
 /// The regression gate's decision on one metric, or on all of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Decision {
     /// No regression beyond the limit.

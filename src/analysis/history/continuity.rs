@@ -46,6 +46,25 @@ impl Entry {
         self.ancestor_of.is_some() && !self.accepted
     }
 
+    /// Returns whether the run cannot be the first of a baseline until the user accepts it.
+    pub(super) fn awaits_acceptance(&self) -> bool {
+        self.needs_acceptance && !self.accepted
+    }
+
+    /// Returns whether something else used the machine, and the user did not accept the run anyway.
+    pub(super) fn is_disturbed(&self) -> bool {
+        !self.disturbances.is_empty() && !self.accepted
+    }
+
+    /// Returns whether the regression gate failed the metric `figure` of `cell` when it recorded the
+    /// run, and the user has not accepted the run since.
+    pub(super) fn has_failed(&self, cell: &str, figure: &str) -> bool {
+        let is_it = |(index, name): &(usize, String)| {
+            name == figure && self.cells.get(*index).is_some_and(|own| own.name == cell)
+        };
+        !self.accepted && self.failed_metrics.iter().any(is_it)
+    }
+
     /// Tells the user that the run is a rerun of an older commit, if it is one.
     pub(crate) fn rerun_note(&self) -> Option<String> {
         let later = self.ancestor_of.as_ref().filter(|_| self.is_rerun())?;

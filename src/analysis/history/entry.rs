@@ -21,6 +21,7 @@ use crate::runtime::measure::environment::{Cluster, RecordedEnvironment};
 use crate::runtime::measure::histogram::supported_percentiles;
 use crate::runtime::measure::machine::Facts;
 
+use super::gate::Outcome;
 use super::machines::digest;
 use super::settings;
 
@@ -91,6 +92,19 @@ pub struct Entry {
     /// A commit that was already in the run's series and descends from the run's own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) ancestor_of: Option<String>,
+    /// Whether the user changed the workload or the cluster, and nothing showed the run to be as
+    /// good as those before the change. Unless it is accepted, such a run starts no baseline.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) needs_acceptance: bool,
+    /// Descriptions of what else used the machine during the run, such as other work on its disk.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) disturbances: Vec<String>,
+    /// The regression gate's outcome, if the run was judged when it was recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) outcome: Option<Outcome>,
+    /// The metrics that failed then, each as the index of its cell and its name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) failed_metrics: Vec<(usize, String)>,
 }
 
 /// The metrics of one cell (one combination of a workload's settings) in one run.
@@ -197,7 +211,8 @@ impl Entry {
     pub(crate) fn escape_texts(&mut self) {
         let Entry { run_id, started_at, commit, version, machine_name, workload, .. } = self;
         let own = [run_id, started_at, commit, version, machine_name, workload];
-        own.into_iter().chain(&mut self.ancestor_of).for_each(escape_controls);
+        let further = self.ancestor_of.iter_mut().chain(&mut self.disturbances);
+        own.into_iter().chain(further).for_each(escape_controls);
         self.cluster
             .iter_mut()
             .flat_map(|cluster| &mut cluster.bootstrap)

@@ -8,6 +8,10 @@ use crate::analysis::compare::comparable::Kind;
 use super::entry::{Entry, EntryCell};
 use super::environment;
 
+/// The number of consecutive disturbed runs from which the disturbance counts as the machine's
+/// normal state. Its baselines would otherwise never get another run.
+const LASTING_DISTURBANCE_RUNS: usize = 10;
+
 /// A new run, and the earlier runs that may serve as its baseline.
 pub(super) struct Matcher<'a> {
     pub(super) run: &'a Entry,
@@ -31,9 +35,29 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the earlier runs that have the new run's environment and at least one of its cells.
+    ///
+    /// A run that awaits acceptance cannot be the first of them. After another run, which `--allow`
+    /// can make comparable, it is judged like any other before it enters a baseline.
     pub(super) fn comparable(&self) -> Vec<&'a Entry> {
         let earlier = self.earlier.iter().copied();
-        earlier.filter(|run| self.shares_environment(run) && self.shares_cell(run)).collect()
+        let matching = earlier.filter(|run| self.shares_environment(run) && self.shares_cell(run));
+        matching.skip_while(|run| run.awaits_acceptance()).collect()
+    }
+
+    /// Returns the runs among `comparable` that form the baselines of `cell`, each with its twin of
+    /// that cell. Disturbed runs are left out, unless all of the latest runs were disturbed.
+    pub(super) fn baseline_runs(
+        &self,
+        comparable: &[&'a Entry],
+        cell: &EntryCell,
+    ) -> Vec<(&'a Entry, &'a EntryCell)> {
+        let twins = comparable.iter().filter_map(|run| Some((*run, self.twin(run, cell)?)));
+        let mut runs: Vec<_> = twins.skip_while(|(run, _)| run.awaits_acceptance()).collect();
+        let is_calm = |run: &Entry| !run.is_disturbed() && !run.awaits_acceptance();
+        if runs.iter().rev().take(LASTING_DISTURBANCE_RUNS).any(|(run, _)| is_calm(run)) {
+            runs.retain(|(run, _)| !run.is_disturbed());
+        }
+        runs
     }
 
     /// Returns whether `earlier` counts as measured on the new run's machine and cluster.
@@ -54,7 +78,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the cell of `earlier` that measured the same as `cell`, a cell of the new run.
-    pub(super) fn twin(&self, earlier: &'a Entry, cell: &EntryCell) -> Option<&'a EntryCell> {
+    fn twin(&self, earlier: &'a Entry, cell: &EntryCell) -> Option<&'a EntryCell> {
         earlier.cells.iter().find(|other| self.are_twins(earlier, other, cell))
     }
 

@@ -91,21 +91,31 @@ impl Change {
     }
 }
 
-/// Returns the latest of the earlier runs that are most like the new one.
+/// Returns whether a changed workload or cluster leaves `history` without a run that is comparable
+/// with `run`. A first run, a new machine and an upgrade of ackmark are not such changes.
+pub(crate) fn loses_baseline(history: &[Entry], run: &Entry, allow: &[Kind]) -> bool {
+    let matcher = Matcher::new(history, run, allow);
+    matcher.comparable().is_empty()
+        && closest(&matcher).is_some_and(|closest| !is_expected(&matcher, closest))
+}
+
+/// Returns the latest of the earlier runs that are most like the new one and can start a baseline.
 fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Entry> {
-    matcher.earlier.iter().copied().max_by_key(|earlier| {
-        (
-            matcher.shares_environment(earlier),
-            // An upgrade explains differences only on its first run. After that, the lines of
-            // earlier builds, least of all those without settings, must not hide a change of the
-            // workload.
-            earlier.has_build_of(matcher.run),
-            !earlier.workload_settings.is_empty(),
-            is_expected(matcher, earlier),
-            environment::is_same_hardware(earlier, matcher.run),
-            matcher.shares_cell(earlier),
-        )
-    })
+    matcher.earlier.iter().copied().filter(|earlier| !earlier.awaits_acceptance()).max_by_key(
+        |earlier| {
+            (
+                matcher.shares_environment(earlier),
+                // An upgrade explains differences only on its first run. After that, the lines of
+                // earlier builds, least of all those without settings, must not hide a change of the
+                // workload.
+                earlier.has_build_of(matcher.run),
+                !earlier.workload_settings.is_empty(),
+                is_expected(matcher, earlier),
+                environment::is_same_hardware(earlier, matcher.run),
+                matcher.shares_cell(earlier),
+            )
+        },
+    )
 }
 
 /// Returns whether the new run differs from `earlier` only in its machine or its release of
@@ -118,13 +128,15 @@ fn is_expected(matcher: &Matcher<'_>, earlier: &Entry) -> bool {
 }
 
 /// Returns whether `run` comes from another build of ackmark than `earlier`, has a cell of the same
-/// name, and differs in no setting except those that have this build's default.
+/// name, and has every setting of `earlier` with the same value.
+///
+/// An upgrade may add settings, but it changes none: a new default continues the series as a change
+/// of method. A setting that has returned to its default is therefore the user's change.
 fn is_upgrade_alone(earlier: &Entry, run: &Entry) -> bool {
     !run.has_build_of(earlier)
         && namesakes(earlier, run).is_some()
-        && settings::changed(earlier, run)
-            .iter()
-            .all(|(key, _, now)| settings::is_default(key, now))
+        && settings::changed(earlier, run).is_empty()
+        && settings::removed(earlier, run).is_empty()
 }
 
 fn environment_differences(earlier: &Entry, run: &Entry) -> Vec<String> {
@@ -145,8 +157,11 @@ fn environment_differences(earlier: &Entry, run: &Entry) -> Vec<String> {
 /// Describes what differs between the cells of `earlier` and of `run`.
 fn workload_difference(earlier: &Entry, run: &Entry) -> String {
     let mut changed = settings::changed(earlier, run);
-    if changed.is_empty() && run.has_build_of(earlier) {
-        changed = settings::added_or_removed(earlier, run);
+    if changed.is_empty() {
+        changed = match run.has_build_of(earlier) {
+            true => settings::added_or_removed(earlier, run),
+            false => settings::removed(earlier, run),
+        };
     }
     if !changed.is_empty() {
         let changed =

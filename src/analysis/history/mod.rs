@@ -21,7 +21,7 @@ pub(crate) mod gate;
 mod level;
 mod machines;
 pub(crate) mod matching;
-mod mismatch;
+pub(crate) mod mismatch;
 mod model;
 mod names;
 mod noise;

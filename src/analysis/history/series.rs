@@ -90,6 +90,10 @@ pub struct Series {
     /// The indexes of the points that are reruns of older commits. No change is found in them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) reruns: Vec<usize>,
+    /// The indexes of the points at which the regression gate failed this metric, or failed the run
+    /// because it could not be compared.
+    #[serde(skip)]
+    pub(super) failures: Vec<usize>,
     #[serde(skip)]
     pub(super) stretches: Vec<Stretch>,
     /// The workload's settings in the latest run, without those that changed within the series.

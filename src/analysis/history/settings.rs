@@ -10,6 +10,9 @@ use crate::analysis::results::schema::{RunResult, Workload};
 use super::entry::Entry;
 use super::machines::digest;
 
+/// The value that is shown for a setting that a run lacks.
+const NOT_SET: &str = "not set";
+
 /// The values of the settings that a line may lack.
 static IMPLIED: LazyLock<BTreeMap<String, String>> =
     LazyLock::new(|| publishable(comparable::implied_settings()));
@@ -41,10 +44,6 @@ pub(super) fn of(result: &RunResult) -> BTreeMap<String, String> {
 
 fn of_matrix(workload: &Workload) -> impl Iterator<Item = (String, String)> {
     workload.matrix.iter().map(|(key, values)| (format!("matrix.{key}"), values.to_string()))
-}
-
-pub(super) fn is_default(key: &str, value: &str) -> bool {
-    DEFAULTS.get(key).is_some_and(|default| default == value)
 }
 
 /// Returns a digest that changes when ackmark is upgraded. Releases share a version number, and a
@@ -86,8 +85,18 @@ pub(super) fn added_or_removed(earlier: &Entry, later: &Entry) -> Vec<(String, S
         (earlier.workload_settings.clone(), later.workload_settings.clone());
     for key in earlier.workload_settings.keys().chain(later.workload_settings.keys()) {
         for settings in [&mut before, &mut after] {
-            settings.entry(key.clone()).or_insert_with(|| "not set".to_owned());
+            settings.entry(key.clone()).or_insert_with(|| NOT_SET.to_owned());
         }
     }
     comparable::differing(&before, &after)
+}
+
+/// Returns the settings that only `earlier` has and that have no implied value, in the form of
+/// [`changed`].
+pub(super) fn removed(earlier: &Entry, later: &Entry) -> Vec<(String, String, String)> {
+    let mut removed = added_or_removed(earlier, later);
+    removed.retain(|(key, ..)| {
+        !later.workload_settings.contains_key(key) && !IMPLIED.contains_key(key)
+    });
+    removed
 }

@@ -7,6 +7,7 @@ use crate::analysis::statistics::median::median;
 
 use super::changes::{self, Change, SEGMENT_MIN, Stretch};
 use super::entry::Entry;
+use super::gate::Outcome;
 use super::series::{
     self, Drift, EnvironmentChange, Joining, Series, SettingChange, Step, StepRange,
 };
@@ -20,6 +21,11 @@ pub(crate) fn of(runs: &[Entry], same_within: f64, joining: Joining) -> Vec<Seri
         let (reruns, counted): (Vec<usize>, Vec<usize>) =
             (0..runs.len()).partition(|&at| runs[at].is_rerun());
         trend.reruns = reruns;
+        let has_failed = |run: &Entry| {
+            run.has_failed(&trend.cell, &trend.figure)
+                || run.awaits_acceptance() && run.outcome == Some(Outcome::NotCompared)
+        };
+        trend.failures = (0..runs.len()).filter(|&at| has_failed(runs[at])).collect();
         trend.mark_environment(&runs, &counted);
         let digests = trend.digests(&runs, &counted);
         trend.mark_settings(&runs, &counted, &digests, joining.any_settings);

@@ -22,11 +22,12 @@ pub struct Arguments {
     /// Add the result to the history, as `trend` does; a regression does not become the baseline
     #[arg(long)]
     record: bool,
-    /// Accept a change: record the result as the new baseline of the metrics that changed, and pass
+    /// Accept a change of the metrics, the workload or the cluster: record the result as the new
+    /// baseline of what changed, and pass
     #[arg(long)]
     accept: bool,
-    /// Exit with status 5 if the history has no comparable run, even if it is empty; --record still
-    /// records the result
+    /// Exit with status 5 if the history has no comparable run, even on the first run, on a new
+    /// machine or after an upgrade; --record still records the result
     #[arg(long)]
     require_baseline: bool,
     /// Number of results that this CI job checks, each with its own `gate` command; they then share
@@ -81,15 +82,16 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     {
         say(&format!("ackmark: warning: no run in the history is comparable: {warning}"));
     }
-    if records && history.append(run).map_err(|error| Failure::failed(&error))? {
+    if records
+        && history.append(judgement.noted_in(run)).map_err(|error| Failure::failed(&error))?
+    {
         commit.report_fallback();
     }
     match common.json {
         true => compare::print_json(&judgement)?,
         false => print(&judgement.text(super::detail(arguments)))?,
     }
-    let needs_baseline =
-        *require_baseline || arguments.fail_on_inconclusive && judgement.has_lost_baseline();
+    let needs_baseline = *require_baseline || judgement.has_lost_baseline();
     Ok(match judgement.decision {
         Outcome::Judged(decision) => super::exit(arguments, decision),
         Outcome::NotCompared if needs_baseline => Exit::Inconclusive,

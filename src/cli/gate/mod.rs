@@ -32,7 +32,8 @@ use super::{share, signals};
 const EXIT_STATUS_HELP: &str = "\
 Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or results that cannot be
 compared; 3 a run is not valid, or nothing could be judged; 4 different environment or cluster;
-5 inconclusive or not compared, with --fail-on-inconclusive or --require-baseline; 130 interrupted.
+5 not compared, because the workload or the cluster differs from all runs of the history, or
+inconclusive, with --fail-on-inconclusive; 130 interrupted.
 
 A metric fails if its estimated regression exceeds the limit and is too large to be noise.
 --history measures the noise between runs, --baseline sees only the noise within each run, and
@@ -72,7 +73,7 @@ pub struct GateArguments {
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
     /// Exit with status 5 if a regression cannot be ruled out because of noise, a missing metric or
-    /// a changed load, or because a changed workload or cluster leaves no run to compare with
+    /// a changed load
     #[arg(long)]
     fail_on_inconclusive: bool,
     /// List every metric, and not only those that failed
@@ -129,6 +130,11 @@ pub fn run(mut arguments: GateArguments) -> Result<Exit, Failure> {
 
 fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Judgement, Failure> {
     let (base, new) = (Input::load(base)?, Input::load(new)?);
+    for (side, input) in [("BASE", &base), ("NEW", &new)] {
+        for what in input.disturbances() {
+            super::say(&format!("ackmark: warning: {side} was disturbed: {what}"));
+        }
+    }
     match (&base.capacity, &new.capacity) {
         (None, None) => {}
         (Some(one), Some(other)) => {

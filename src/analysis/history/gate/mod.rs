@@ -4,7 +4,7 @@
 mod not_compared;
 mod output;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::analysis::compare::blocks::Endpoint;
 use crate::analysis::compare::comparable::Kind;
@@ -21,7 +21,7 @@ use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{Entry, EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
 use super::matching::Matcher;
-use super::mismatch::Mismatch;
+use super::mismatch::{Mismatch, loses_baseline};
 use super::model::MetricKind;
 use super::{environment, text};
 
@@ -38,7 +38,7 @@ pub(crate) struct Options<'a> {
     pub(crate) gates: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
     /// The history has no run of this machine, cluster and settings.
@@ -65,6 +65,12 @@ pub(crate) struct Judgement {
     /// A commit in the history that descends from this run's, which keeps the run out of baselines.
     #[serde(skip_serializing_if = "Option::is_none")]
     ancestor_of: Option<String>,
+    /// What else used the machine during the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    disturbances: Vec<String>,
+    /// See [`Entry::needs_acceptance`].
+    #[serde(skip)]
+    needs_acceptance: bool,
 }
 
 impl Judgement {
@@ -77,6 +83,21 @@ impl Judgement {
     /// new machine and an upgrade of ackmark are not such changes.
     pub(crate) fn has_lost_baseline(&self) -> bool {
         self.mismatch.as_ref().is_some_and(|mismatch| !mismatch.expected)
+    }
+
+    /// Returns `run`, the run that was judged, as the history is to record it.
+    pub(crate) fn noted_in(&self, run: Entry) -> Entry {
+        let metric = |row: &Row| {
+            let index = run.cells.iter().position(|cell| cell.name == row.judged.cell)?;
+            Some((index, row.judged.figure.clone()))
+        };
+        let failed_metrics = self.failed().filter_map(metric).collect();
+        let (outcome, needs_acceptance) = (Some(self.decision), self.needs_acceptance);
+        Entry { needs_acceptance, outcome, failed_metrics, ..run }
+    }
+
+    fn failed(&self) -> impl Iterator<Item = &Row> {
+        self.figures.iter().filter(|row| row.judged.decision == Decision::Regression)
     }
 }
 
@@ -153,8 +174,7 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     notes.extend(run.rerun_note());
     for cell in &run.cells {
-        let earlier: Vec<_> =
-            comparable.iter().filter_map(|run| Some((*run, matcher.twin(run, cell)?))).collect();
+        let earlier = matcher.baseline_runs(&comparable, cell);
         let Some(&(latest_run, latest)) = earlier.last() else {
             if !comparable.is_empty() {
                 notes.push(format!("{}: not compared, since no earlier run has it", cell.name));
@@ -214,6 +234,12 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
             Outcome::Judged(Decision::overall(figures.iter().map(|row| row.judged.decision)))
         }
     };
+    let needs_acceptance = match decision {
+        Outcome::NotCompared => mismatch.as_ref().is_some_and(|mismatch| !mismatch.expected),
+        // Without `--allow`, the next run would be compared with this failed one alone.
+        Outcome::Judged(Decision::Regression) => loses_baseline(history, run, &[]),
+        Outcome::Judged(_) | Outcome::Accepted => false,
+    };
     Judgement {
         decision,
         limits: options.limits,
@@ -223,6 +249,8 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
         notes,
         mismatch,
         ancestor_of: run.ancestor_of.clone().filter(|_| run.is_rerun()),
+        disturbances: run.disturbances.clone(),
+        needs_acceptance,
     }
 }
 

@@ -8,7 +8,7 @@ use crate::analysis::report::numbers;
 const CHANGES_SHOWN_MAX: usize = 6;
 
 /// Renders the changes since the closest run, and says how the run can be judged.
-pub(super) fn text(mismatch: &Mismatch, detail: Detail) -> String {
+pub(super) fn text(mismatch: &Mismatch, detail: Detail, is_disturbed: bool) -> String {
     let count = mismatch.changes.len();
     let shown = if detail == Detail::EveryMetric { count } else { count.min(CHANGES_SHOWN_MAX) };
     let mut text = String::new();
@@ -19,9 +19,14 @@ pub(super) fn text(mismatch: &Mismatch, detail: Detail) -> String {
     if shown < count {
         text.push_str(&format!("  {} more; --details lists them.\n", count - shown));
     }
-    if mismatch.expected {
-        text.push_str("A new machine or an upgrade of ackmark explains the difference.\n");
-    }
+    text.push_str(match (mismatch.expected, is_disturbed) {
+        (true, _) => "A new machine or an upgrade of ackmark explains the difference.\n",
+        (false, true) => "The job fails, and this run starts no baseline.\n",
+        (false, false) => {
+            "The job fails until a run is compared or accepted. If the change is intended, start a \
+             new baseline with --accept.\n"
+        }
+    });
     let kinds: Vec<&str> = mismatch.allow.iter().map(|kind| kind.name()).collect();
     text + &match kinds[..] {
         [] => "No --allow can judge this run, because its cells have other names. To compare two \

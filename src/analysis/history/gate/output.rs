@@ -14,20 +14,35 @@ const DETECTABLE_SHOWN_MAX: f64 = 10.0;
 
 impl Judgement {
     /// Renders the result, the failed metrics, the notes, the undecided metrics and, last, the line that
-    /// scripts read.
+    /// scripts read. If metrics failed in a disturbed run, the disturbances come before all that.
     pub(crate) fn text(&self, detail: Detail) -> String {
-        let mut text = self.headline();
+        let disturbances: String = self
+            .disturbances
+            .iter()
+            .map(|what| {
+                format!(
+                    "Disturbed: {what}.
+"
+                )
+            })
+            .collect();
+        let mut text = match self.decision {
+            Outcome::Judged(Decision::Regression) => disturbances + &self.headline(),
+            _ => self.headline() + &disturbances,
+        };
         text.extend(self.lines(Decision::Regression));
         match self.decision {
-            Outcome::Judged(Decision::Regression) => {
-                text.push_str("If the change is intended, accept it with --accept.\n");
-            }
+            Outcome::Judged(Decision::Regression) => text.push_str(self.advice()),
             Outcome::Accepted if self.runs > 0 => text.push_str(&self.accepted_metrics()),
             _ => {}
         }
         text.extend(self.notes.iter().map(|note| format!("  ! {note}\n")));
         if self.decision == Outcome::NotCompared {
-            text.extend(self.mismatch.iter().map(|mismatch| not_compared::text(mismatch, detail)));
+            let is_disturbed = !self.disturbances.is_empty();
+            let mismatch = self.mismatch.as_ref();
+            text.extend(
+                mismatch.map(|mismatch| not_compared::text(mismatch, detail, is_disturbed)),
+            );
         }
         text.extend(summary::undecided(self.figures.iter().filter_map(Row::doubt), detail));
         if detail == Detail::EveryMetric {
@@ -63,6 +78,18 @@ impl Judgement {
                 self.figures.iter().map(|row| &row.judged),
                 &format!("{} run{plural} in {history}", self.runs),
             ),
+        }
+    }
+
+    /// Says what to do about a regression. Accepting a disturbed run would make its baseline too slow.
+    fn advice(&self) -> &'static str {
+        let is_stolen =
+            |row: &Row| row.change.as_ref().is_some_and(|change| change.steal.is_some());
+        match self.disturbances.is_empty() && !self.failed().all(is_stolen) {
+            true => "If the change is intended, accept it with --accept.\n",
+            false => {
+                "Run again once the disturbance has ended. The failed values enter no baseline.\n"
+            }
         }
     }
 

@@ -69,6 +69,8 @@ struct Dot {
     hover: String,
     /// Whether the run measured an older commit again. Its dot is then hollow.
     is_rerun: bool,
+    /// Whether the value failed the regression gate. Its dot then has a ring around it.
+    has_failed: bool,
 }
 
 enum Scale {
@@ -139,17 +141,20 @@ fn curve<'a>(
     let points = || drawn.iter().map(|&index| (index, &trend.points[index]));
     let dots = points().map(|(index, point)| {
         let is_rerun = trend.reruns.contains(&index);
-        let remark = if is_rerun { "\nrerun of an older commit" } else { "" };
+        let has_failed = trend.failures.binary_search(&index).is_ok();
+        let failed = if has_failed { "\nfailed the regression gate" } else { "" };
+        let rerun = if is_rerun { "\nrerun of an older commit" } else { "" };
         Dot {
             x: percent(xs[index]),
             y: percent(1.0 - scale.height(point.value)),
             hover: format!(
-                "{name}: {}\n{}\n{}{remark}",
+                "{name}: {}\n{}\n{}{failed}{rerun}",
                 text::value(trend, point.value),
                 text::commit(&point.commit),
                 point.started_at
             ),
             is_rerun,
+            has_failed,
         }
     });
     let intervals = points()

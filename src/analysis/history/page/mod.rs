@@ -1,13 +1,16 @@
-//! Renders a history as one HTML file, without scripts or network requests. The report opens with a
-//! line for each event, followed by a chart for each metric with a colour for each durability mode.
+//! Renders a history as one HTML file, without scripts or network requests. The report opens with
+//! the latest run's outcome and a line for each event, followed by a chart for each metric with a
+//! colour for each durability mode.
 
 mod chart;
+mod latest;
 
 use std::cmp::Reverse;
 
 use crate::analysis::report::document::{self, Block, Fold, Section, Table};
 use crate::analysis::report::words::capitalised;
 
+use super::entry::Entry;
 use super::events::{Event, Overview};
 use super::series::Series;
 use super::text;
@@ -15,19 +18,17 @@ use super::text;
 /// The number of latest runs in the table below a chart. `--export csv` has all runs.
 const TABLE_RUNS_MAX: usize = 20;
 
-/// Renders `trends` as a self-contained HTML report.
-pub(crate) fn render(workload: &str, trends: &[Series]) -> String {
+/// Renders `trends`, whose newest run is `latest`, as a self-contained HTML report.
+pub(crate) fn render(workload: &str, latest: &Entry, trends: &[Series]) -> String {
     let overview = Overview::of(trends);
-    let mut blocks = vec![Block::Headline(capitalised(&text::headline(&overview)))];
+    let mut blocks = Vec::from(latest::blocks(latest));
+    blocks.push(Block::Paragraph(capitalised(&text::headline(&overview))));
     blocks.extend(overview.newest_first().map(|(number, event)| line(&overview, number, event)));
     blocks.extend([Block::Note(text::scope(trends).join("\n")), legend()]);
 
     let drawn = (0..trends.len()).filter(|&series| !trends[series].points.is_empty());
     let mut cells = grouped(drawn, |series| &overview.titles[series].without_mode);
-    // Cells that are no longer measured come last.
-    cells.sort_by_key(|cell| {
-        Reverse(cell.iter().filter_map(|&series| overview.timeline.slots_of[series].last()).max())
-    });
+    sort_by_interest(&overview, &mut cells);
     let sections: Vec<Section> =
         (1..).zip(&cells).map(|(number, cell)| section(&overview, number, cell)).collect();
     if sections.len() > 1 {
@@ -38,9 +39,26 @@ pub(crate) fn render(workload: &str, trends: &[Series]) -> String {
     document::page(&format!("{workload} over time"), &blocks)
 }
 
+/// Sorts `groups` of series so that those that failed in their latest run come first, followed by
+/// those with the most recent step or drift. Groups that are no longer measured come last.
+fn sort_by_interest(overview: &Overview<'_>, groups: &mut [Vec<usize>]) {
+    groups.sort_by_cached_key(|group| {
+        let slots = group.iter().filter_map(|&series| overview.timeline.slots_of[series].last());
+        let is_failing = group
+            .iter()
+            .map(|&series| &overview.trends[series])
+            .any(|trend| trend.failures.last().is_some_and(|&at| at + 1 == trend.points.len()));
+        let latest_change = overview.events.iter().rposition(|event| {
+            event.movements().any(|(finding, _)| group.contains(&finding.series))
+        });
+        Reverse((slots.max().copied(), is_failing, latest_change))
+    });
+}
+
 fn legend() -> Block {
     Block::Note(format!(
-        "Each dot is a run: point at it to see its commit, date and value. A hollow dot is a rerun \
+        "Each dot is a run: point at it to see its commit, date and value. A ring marks a value that failed \
+         the regression gate. A hollow dot is a rerun \
          of an older commit, which moves no baseline. Lines are the fitted baselines and drifts. \
          In charts of up to {} runs, thin bars are 95 % confidence intervals. A flag has the \
          number of a change above, and the shade behind it covers the runs in which a step may lie. \
@@ -80,7 +98,8 @@ fn section(overview: &Overview<'_>, number: usize, cell: &[usize]) -> Section {
         let chart = chart::render(overview, &metric, &axis);
         Block::group(vec![Block::Html(chart), latest_runs(overview, &metric)])
     };
-    let metrics = grouped(cell.iter().copied(), |series| &overview.trends[series].figure);
+    let mut metrics = grouped(cell.iter().copied(), |series| &overview.trends[series].figure);
+    sort_by_interest(overview, &mut metrics);
     Section {
         title: overview.titles[cell[0]].without_mode.clone(),
         id: format!("cell-{number}"),
@@ -100,12 +119,16 @@ fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
             Some(&overview.trends[series].points[index])
         };
         let Some(run) = metric.iter().find_map(|&series| point_of(series)) else { continue };
-        let is_rerun = metric.iter().any(|&series| {
-            let slots = &overview.timeline.slots_of[series];
-            overview.trends[series].reruns.iter().any(|&at| slots[at] == *slot)
-        });
-        let remark = if is_rerun { " (rerun)" } else { "" };
-        let mut row = vec![Some(format!("{}{remark}", text::commit(&run.commit)))];
+        let remark = |words: &'static str, points: fn(&Series) -> &[usize]| {
+            let is_marked = metric.iter().any(|&series| {
+                let slots = &overview.timeline.slots_of[series];
+                points(&overview.trends[series]).iter().any(|&at| slots[at] == *slot)
+            });
+            if is_marked { words } else { "" }
+        };
+        let rerun = remark(" (rerun)", |trend| &trend.reruns);
+        let failed = remark(" (failed)", |trend| &trend.failures);
+        let mut row = vec![Some(format!("{}{rerun}{failed}", text::commit(&run.commit)))];
         row.extend(metric.iter().map(|&series| {
             point_of(series).map(|point| text::value(&overview.trends[series], point.value))
         }));

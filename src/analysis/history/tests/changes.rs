@@ -135,7 +135,7 @@ fn a_history_is_told_as_series_with_what_changed() {
     let text = text::render("nightly", &series);
     assert!(text.contains("worse by 50 %: 101 us -> 151 us"), "{text}");
 
-    let page = page::render("night<ly>", &series);
+    let page = page::render("night<ly>", &entries[19], &series);
     assert!(page.contains("<title>night&lt;ly&gt; over time</title>"), "{page}");
     assert!(page.contains("acks=all &quot;fsync&quot;"), "names are escaped");
     assert!(page.contains("worse by 50 %"));

@@ -48,7 +48,7 @@ fn a_changed_setting_is_a_marker_in_the_same_chart_and_a_step_only_if_it_is_allo
     assert_eq!((trends.len(), steps(&trends)), (3, vec![]));
     let text = text::render("nightly", &trends);
     assert!(text.contains("1. change of settings (load.linger 0s -> 5ms) at c16"), "{text}");
-    let page = page::render("nightly", &trends);
+    let page = page::render("nightly", &runs[runs.len() - 1], &trends);
     assert_eq!(page.matches("href=\"#change-1\"").count(), 3);
     assert_eq!(series_of(&runs).len(), 6);
     assert_eq!(steps(&trend::of(&runs, 0.03, Joining::allowing(&[Kind::Workload]))), [16]);

@@ -32,7 +32,7 @@ fn with(mut result: RunResult, pointer: &str, value: Value) -> RunResult {
 #[test]
 fn a_history_of_a_release_goes_on_after_reboots_and_other_machines_stay_apart() {
     let folder = tempfile::tempdir().unwrap();
-    let file = path(folder.path(), "release");
+    let file = path(folder.path(), "release").unwrap();
     fs::copy(Path::new(RELEASE).join("release.jsonl"), &file).unwrap();
     let original = load(&file).unwrap().entries.remove(0).machine;
     let (as_release, as_now) = (false, true);

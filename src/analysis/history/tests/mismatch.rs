@@ -132,18 +132,60 @@ fn a_line_without_settings_passes_for_an_upgrade_only_until_a_later_line_has_the
 }
 
 #[test]
-fn a_setting_that_takes_its_default_passes_only_on_the_first_run_after_an_upgrade() {
-    let mut history = history();
-    history.iter_mut().for_each(LINGER);
-    let (of_same_build, upgraded) = (edited(&[]), edited(&[BUILD]));
-    assert!(judged(&history, &of_same_build).has_lost_baseline());
-    let judgement = judged(&history, &upgraded);
-    assert_eq!(judgement.decision, Outcome::NotCompared);
-    assert!(!judgement.has_lost_baseline());
-    assert!(judgement.warning().unwrap().ends_with("load.linger was 5ms and is 0s"));
+fn a_setting_that_returns_to_its_default_is_no_upgrade() {
+    let flag: Edit = |run| set(run, "--end-to-end-p99", "20");
+    for (edit, difference) in [
+        (LINGER, "load.linger was 5ms and is 0s"),
+        (flag, "--end-to-end-p99 was 20 and is not set"),
+    ] {
+        let mut history = history();
+        history.iter_mut().for_each(edit);
+        for run in [edited(&[]), edited(&[BUILD])] {
+            let judgement = judged(&history, &run);
+            assert!(judgement.has_lost_baseline());
+            assert!(judgement.warning().unwrap().ends_with(difference));
+        }
+    }
+}
 
-    BUILD(&mut history[9]);
-    assert!(judged(&history, &upgraded).has_lost_baseline());
+/// Judges and records a run with a p50 of 800 us. Returns the outcome, and whether a changed
+/// workload or cluster prevented the comparison.
+fn slow_job(history: &mut Vec<Entry>, edits: &[Edit], allow: &[Kind]) -> (Outcome, bool) {
+    let mut run = described(history.len(), 800.0);
+    edits.iter().for_each(|edit| edit(&mut run));
+    let judgement = allowing(history, &run, allow);
+    history.push(judgement.noted_in(run));
+    (judgement.decision, judgement.has_lost_baseline())
+}
+
+#[test]
+fn a_run_that_lost_its_baseline_starts_none_until_it_is_accepted() {
+    let accept: Edit = |run| run.accepted = true;
+    for (edit, kind) in [(LINGER, Kind::Workload), (PORT, Kind::Environment)] {
+        let (history, lost) = (&mut history(), (Outcome::NotCompared, true));
+        assert_eq!(slow_job(history, &[edit], &[]), lost);
+        assert_eq!(slow_job(history, &[edit], &[]), lost);
+        assert_eq!(slow_job(history, &[edit, BUILD], &[]), lost);
+        assert_eq!(slow_job(history, &[edit, MACHINE], &[]), lost);
+        assert_eq!(slow_job(history, &[edit], &[kind]).0, Outcome::Judged(Regression));
+        assert_eq!(slow_job(history, &[edit], &[]), lost);
+        assert_eq!(slow_job(history, &[edit, accept], &[]).0, Outcome::Accepted);
+        assert!(
+            matches!(slow_job(history, &[edit], &[]).0, Outcome::Judged(now) if now != Regression)
+        );
+    }
+}
+
+#[test]
+fn a_run_starts_a_baseline_if_its_difference_is_expected_or_it_passed_under_allow() {
+    let usual: Edit = |run| run.cells[0].figures[0].value = 1e5;
+    let cases: [(&[Edit], &[Kind]); 3] =
+        [(&[MACHINE], &[]), (&[BUILD, ADDED_KEY], &[]), (&[LINGER, usual], &[Kind::Workload])];
+    for (edits, allow) in cases {
+        let history = &mut history();
+        assert!(!slow_job(history, edits, allow).1);
+        assert!(matches!(slow_job(history, edits, &[]).0, Outcome::Judged(_)));
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 mod benchmark;
 mod blame;
 mod changes;
+mod disturbed;
 mod exports;
 mod files;
 mod gate;
@@ -67,6 +68,11 @@ fn entry(index: usize, p50_us: f64) -> Entry {
 /// Returns the series of `runs`, with the changes of at least 3 % in them.
 fn series_of(runs: &[Entry]) -> Vec<Series> {
     trend::of(runs, 0.03, Joining::default())
+}
+
+/// Renders the HTML report of `runs`.
+fn page_of(runs: &[Entry]) -> String {
+    super::page::render("nightly", runs.last().unwrap(), &series_of(runs))
 }
 
 /// Appends `run` to the history of its workload in `folder`.

@@ -1,10 +1,11 @@
 //! Tests the events, titles and charts of the HTML trend report.
 
-use super::{entry, series_of};
+use super::gate::judged;
+use super::{entry, page_of, series_of};
 use crate::analysis::history::entry::{Entry, EntryCell};
 use crate::analysis::history::events::Overview;
 use crate::analysis::history::timeline::Timeline;
-use crate::analysis::history::{page, text, titles};
+use crate::analysis::history::{text, titles};
 
 /// A run of commit `c{index}`, with a cell for each durability mode and its p50 in microseconds.
 fn run(index: usize, modes: &[(&str, f64)]) -> Entry {
@@ -114,7 +115,7 @@ fn only_a_change_for_the_worse_is_a_warning_on_the_page() {
     for (after, warnings) in [(200.0, 1), (50.0, 0)] {
         let step = |index| run(index, &[("fsync", level(index, 9, 100.0, after))]);
         let runs: Vec<Entry> = (0..18).map(step).collect();
-        let page = page::render("nightly", &series_of(&runs));
+        let page = page_of(&runs);
         assert!(page.contains("id=\"change-1\""), "{page}");
         assert_eq!(page.matches("class=\"notes\"").count(), warnings, "{page}");
     }
@@ -184,7 +185,7 @@ fn a_setting_that_changed_within_a_series_is_not_named() {
 #[test]
 fn modes_share_a_chart_only_if_their_settings_and_machine_agree() {
     let charts = |runs: &[Entry]| {
-        let page = page::render("nightly", &series_of(runs));
+        let page = page_of(runs);
         (page.matches("<figure class=\"trend").count(), page)
     };
     let [cached, synced] = [run(0, &[("page-cache", 60.0)]), run(1, &[("fsync", 2_000.0)])];
@@ -216,7 +217,7 @@ fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_co
         let mut runs: Vec<Entry> =
             (0..count).map(|index| run(index, &[("fsync", 100.0)])).collect();
         runs[count - 1].commit = "nightly-2026-03-11-<é>".to_owned();
-        let page = page::render("nightly", &series_of(&runs));
+        let page = page_of(&runs);
         assert_eq!(page.matches("</title></circle>").count(), 3 * count);
         assert_eq!(page.matches("<svg class=\"x\"").count(), 3 * labels);
         assert!(page.contains(">…6-03-11-") && !page.contains("<é>"), "{page}");
@@ -229,7 +230,7 @@ fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_co
 fn only_a_rerun_of_an_older_commit_is_a_hollow_dot() {
     let mut runs: Vec<Entry> = (0..4).map(|index| run(index, &[("fsync", 100.0)])).collect();
     runs[2].ancestor_of = Some("c1".to_owned());
-    let page = page::render("nightly", &series_of(&runs));
+    let page = page_of(&runs);
     let hollow: Vec<&str> = page.split("fill-opacity=\"0\"").skip(1).collect();
     assert_eq!(hollow.len(), 3, "one in each chart");
     for dot in hollow {
@@ -242,7 +243,50 @@ fn only_a_rerun_of_an_older_commit_is_a_hollow_dot() {
 fn a_long_series_is_thinned_out_but_keeps_its_spikes_and_its_recent_runs() {
     let p50_us = |index| if index == 77 { 900.0 } else { 100.0 };
     let runs: Vec<Entry> = (0..920).map(|index| run(index, &[("fsync", p50_us(index))])).collect();
-    let page = page::render("nightly", &series_of(&runs));
+    let page = page_of(&runs);
     assert_eq!(page.matches("</title></circle>").count(), 3 * (120 + 3 * 80));
     assert!((800..920).chain([77]).all(|index| page.contains(&format!("\nc{index}\n"))));
+}
+
+#[test]
+fn the_page_begins_with_the_latest_outcome_and_the_chart_that_failed() {
+    let with_rate = |index: usize, rate: f64| {
+        let mut run = run(index, &[("page-cache", 100.0), ("fsync", 100.0)]);
+        run.cells[1].name = "acks=1 fsync".to_owned();
+        run.cells[1].figures[3].value = rate;
+        run
+    };
+    let mut runs = Vec::new();
+    let mut night = |run: Entry| {
+        runs.push(judged(&runs, &run).noted_in(run));
+        page_of(&runs)
+    };
+    assert!(night(with_rate(0, 2_000.0)).contains("c0 on 2026-01-01, was not compared"));
+    (1..4).for_each(|index| drop(night(with_rate(index, 2_000.0))));
+    let disturbances = vec!["vda was busy".to_owned()];
+    let page = night(Entry { disturbances, ..with_rate(4, 500.0) });
+    let order = [
+        "c4 on 2026-01-01, failed with a REGRESSION in 1 metric",
+        "Disturbed: vda was busy",
+        "Failed: acks=1 fsync: rate",
+        "<h2>acks=1</h2>",
+        "<figcaption>rate",
+        "c4 (failed)",
+        "<figcaption>acknowledged p50",
+        "<h2>acks=all</h2>",
+    ];
+    assert!(order.map(|text| page.find(text).expect(text)).is_sorted(), "{page}");
+
+    let page = night(with_rate(5, 2_000.0));
+    assert!(page.find("<h2>acks=all</h2>") < page.find("<h2>acks=1</h2>"));
+    assert_eq!((page.matches("class=\"failed\"").count(), page.contains("REGRESSION")), (1, false));
+    runs[4].accepted = true;
+    assert!(!page_of(&runs).contains("class=\"failed\""));
+}
+
+#[test]
+fn a_chart_with_a_step_comes_before_the_steady_ones() {
+    let page = page_of(&with_own_p99(24, |index| level(index, 18, 1.0, 3.0)));
+    let order = ["acknowledged p99", "acknowledged p50", "rate"];
+    assert!(order.map(|name| page.find(&format!("<figcaption>{name}")).unwrap()).is_sorted());
 }

@@ -2,13 +2,13 @@
 
 use super::gate::judged;
 use super::mismatch::{described, move_to_machine};
-use super::series_of;
+use super::{page_of, series_of};
 use crate::analysis::compare::gate::Decision::Regression;
 use crate::analysis::compare::summary::Detail;
 use crate::analysis::history::entry::Entry;
 use crate::analysis::history::gate::Outcome;
 use crate::analysis::history::matching::preceding_commits;
-use crate::analysis::history::{page, text};
+use crate::analysis::history::text;
 
 fn p50_us(index: usize, is_slow: bool) -> f64 {
     (index % 3) as f64 + if is_slow { 200.0 } else { 100.0 }
@@ -36,7 +36,7 @@ fn reruns_neither_end_a_regression_nor_show_as_an_improvement() {
     assert_eq!((steps, trends[0].points.len()), (vec![12], 27));
     assert_eq!(trends[0].reruns, [17, 18, 19, 20, 21]);
     assert!(text::render("nightly", &trends).contains("5 reruns of older commits"));
-    assert!(page::render("nightly", &trends).contains("c17 (rerun)"));
+    assert!(page_of(&runs).contains("c17 (rerun)"));
 
     let real_fix = series_of(&bisected(17, false));
     assert!(real_fix[0].steps.iter().any(|step| !step.is_worse));

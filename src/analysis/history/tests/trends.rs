@@ -2,9 +2,9 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::{append, entry, series_of};
+use super::{append, entry, page_of, series_of};
 use crate::analysis::history::file::{HistoryFile, load, path};
-use crate::analysis::history::{entry::Entry, page, text};
+use crate::analysis::history::{entry::Entry, text};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
 use crate::runtime::measure::environment::Fact;
@@ -18,7 +18,7 @@ fn history(key: &str, each: impl Fn(usize) -> (f64, &'static str)) -> Vec<Entry>
         run.machine_facts.insert(key.to_owned(), value.to_owned());
         append(folder.path(), &run).unwrap();
     }
-    load(&path(folder.path(), "nightly")).unwrap().entries
+    load(&path(folder.path(), "nightly").unwrap()).unwrap().entries
 }
 
 #[test]
@@ -31,7 +31,7 @@ fn a_new_kernel_firmware_or_mount_option_is_marked_and_takes_the_blame() {
         let text = text::render("nightly", &trends);
         let line = format!("change of environment ({key} old -> <new>) on 2026-01-13: worse by");
         assert!(text.contains("worse by 50 %") && text.matches(&line).count() == 1, "{text}");
-        let page = page::render("nightly", &trends);
+        let page = page_of(&runs);
         assert_eq!(page.matches("class=\"mark\"").count(), 3);
         assert!(!page.contains("<new>"));
     }
@@ -57,7 +57,7 @@ fn a_drift_names_no_commit_and_the_axes_have_dates_commits_and_round_values() {
     assert!(text.contains("drift from 2026-01-01 to 2026-01-20: worse by"), "{text}");
     assert!(!text.contains("between"), "{text}");
     assert!(text.contains("over 20 runs from 2026-01-01 to 2026-01-20"), "{text}");
-    let page = page::render("nightly", &trends);
+    let page = page_of(&runs);
     for label in
         ["commits from 2026-01-01 to 2026-01-20", "&#60;last&#62;", "50.0 us", "150 us", "1500"]
     {
@@ -99,7 +99,7 @@ fn clusters_have_separate_series_and_the_first_continues_an_earlier_release() {
         run.run_id = index.to_string();
         append(folder.path(), &run).unwrap();
     }
-    let runs = load(&path(folder.path(), &workload)).unwrap().entries;
+    let runs = load(&path(folder.path(), &workload).unwrap()).unwrap().entries;
     let first = |run: &Entry| runs.iter().position(|other| other.machine == run.machine);
     assert_eq!(runs.iter().filter_map(first).collect::<Vec<_>>(), [0, 0, 2, 3, 0]);
 }
@@ -111,7 +111,7 @@ fn a_recorded_run_can_be_accepted_later_and_counts_once() {
     (0..3).for_each(|index| assert!(append(folder.path(), &run(index)).unwrap()));
     let accept = || append(folder.path(), &Entry { accepted: true, ..run(1) }).unwrap();
     assert_eq!([accept(), accept()], [true, false]);
-    let runs = load(&path(folder.path(), "nightly")).unwrap().entries;
+    let runs = load(&path(folder.path(), "nightly").unwrap()).unwrap().entries;
     assert_eq!(runs.iter().map(|run| run.accepted).collect::<Vec<_>>(), [false, true, false]);
     let mut again = run(1);
     let history = HistoryFile::open(folder.path(), "nightly").unwrap();
@@ -125,7 +125,6 @@ fn only_commit_ids_are_abbreviated_and_two_runs_are_not_called_steady() {
     for label in ["nightly-2026-03-11", "20260311030000"] {
         assert_eq!(text::commit(label), label);
     }
-    let trends = series_of(&[entry(0, 100.0), entry(1, 200.0)]);
-    let page = page::render("nightly", &trends);
+    let page = page_of(&[entry(0, 100.0), entry(1, 200.0)]);
     assert!(page.contains("too short") && !page.contains("without a step"), "{page}");
 }
