@@ -38,7 +38,7 @@ inputs:
 
 outputs:
   verdict:
-    description: The regression gate's verdict, which is no-regression, regression, inconclusive, accepted or not-compared; of several workloads, the worst. Inconclusive and not-compared fail the job only with --fail-on-inconclusive or --require-baseline
+    description: The regression gate's verdict, which is no-regression, regression, inconclusive, accepted or not-compared; of several workloads, the worst. Not-compared fails the job if the workload or the cluster has changed, and inconclusive only with --fail-on-inconclusive
     value: ${{ steps.judge.outputs.verdict }}
   directory:
     description: The directory that contains the result, summary.md, report.html, trend.html and the exports
@@ -106,6 +106,8 @@ runs:
         RECORD: ${{ inputs.record }}
         ACCEPT: ${{ inputs.accept }}
         DEFAULT_BRANCH: ${{ github.event.repository.default_branch }}
+        AGAINST: ${{ inputs.against }}
+        GATE_FLAGS: ${{ inputs.gate-flags }}
         ALLOW: ${{ inputs.allow }}
     # The job fails only in this last step, so that a run with a regression is recorded too.
     - id: conclude

@@ -107,3 +107,26 @@ accepts() {
     [[ ${ACCEPT:-false} =~ ^(true|false)$ ]] || refuse "accept = $ACCEPT: must be true or false"
     [[ ${ACCEPT-} == true ]]
 }
+
+# Sets the array `flags` to the flags for `ackmark gate` that the inputs gate-flags and allow give.
+read_gate_flags() {
+    local words=${GATE_FLAGS-}
+    read -ra flags <<< "${words//$'\n'/ }"
+    [[ -z $ALLOW ]] || flags+=(--allow "$ALLOW")
+}
+
+# Adds a switch to `flags` unless it is there, because `ackmark gate` refuses a repeated one.
+add_switch() { [[ " ${flags[*]} " == *" $1 "* ]] || flags+=("$1"); }
+
+# gate_against_history RESULT COUNT [SWITCH]: judges one of the job's COUNT results against WORK/history.
+gate_against_history() {
+    local flags
+    read_gate_flags
+    if accepts; then add_switch --accept; fi
+    [[ -z ${3-} ]] || add_switch "$3"
+    # The input `program` may name an earlier release, and `gate-flags` may give another number.
+    if (($2 > 1)) && [[ ${flags[*]} != *--gates-in-job* && $(ackmark gate --help) == *--gates-in-job* ]]; then
+        flags+=(--gates-in-job "$2")
+    fi
+    ackmark gate "$1" --history "$WORK/history" --commit "$(measured_commit)" "${flags[@]}"
+}

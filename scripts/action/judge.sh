@@ -14,8 +14,7 @@ ERROR_SEVERITY=8
 # it printed cannot be run instead, because its secrets are hidden.
 workload_argument() {
     if ((${#results[@]} == 1)); then
-        printf '%s
-' "$WORKLOAD"
+        printf '%s\n' "$WORKLOAD"
     else
         awk -v wanted="$1" '/^# ==> / && count++ == wanted { print $3 }' "$WORK/out/workload.toml"
     fi
@@ -23,24 +22,15 @@ workload_argument() {
 
 # Runs the regression gate for the result with this index.
 run_gate() {
-    local flags
-    read -ra flags <<< "${GATE_FLAGS//$'\n'/ }"
-    [[ -z $ALLOW ]] || flags+=(--allow "$ALLOW")
     if [[ $AGAINST ]]; then
-        local overrides
+        local flags overrides
+        read_gate_flags
         mapfile -t overrides < <(sed -nE 's/^\s*(\S)/--set=\1/p' <<< "$SET")
         flags=("$(workload_argument "$1")" "${overrides[@]}" "${flags[@]}")
-        flags+=(--against "$AGAINST" --data "$DATA" --out "$WORK/out")
+        ackmark gate "${flags[@]}" --against "$AGAINST" --data "$DATA" --out "$WORK/out"
     else
-        flags+=("${results[$1]}" --history "$WORK/history" --commit "$(measured_commit)")
-        if accepts; then flags+=(--accept); fi
-        # The input `program` may name an earlier release, and `gate-flags` may give another number.
-        if ((${#results[@]} > 1)) &&
-            [[ $GATE_FLAGS != *--gates-in-job* && $(ackmark gate --help) == *--gates-in-job* ]]; then
-            flags+=(--gates-in-job "${#results[@]}")
-        fi
-    fi
-    ackmark gate "${flags[@]}" &> "$WORK/gate.log"
+        gate_against_history "${results[$1]}" "${#results[@]}"
+    fi &> "$WORK/gate.log"
 }
 
 # Judges the result with this index, and sets `status`, `verdict` and `title`.
@@ -63,6 +53,8 @@ judge() {
 }
 
 mapfile -d '' results < "$WORK/results"
+# An invalid input is refused here, since the output of the regression gate is redirected.
+accepts || true
 fetch_history
 job_severity=0 names="" overview="" details=""
 for index in "${!results[@]}"; do

@@ -36,18 +36,33 @@ else
     echo "ackmark: this version of the program cannot write bencher-v1.json"
 fi
 
+# `ackmark trend` joins the series that `ackmark gate` compares, so it gets the same --allow.
+read_gate_flags
+allow=()
+for index in "${!flags[@]}"; do
+    case ${flags[index]} in
+    --allow) allow+=(--allow "${flags[index + 1]}") ;;
+    --allow=*) allow+=("${flags[index]}") ;;
+    esac
+done
+
 # Adds a result to WORK/history, and writes its workload's trend page and exports to WORK/trends/NAME.
 add_to_history() {
     local name folder format
     name=$(workload_of "$1")
     folder=$WORK/trends/$name
-    local run=("$1" --history "$WORK/history" --commit "$commit" ${ALLOW:+--allow "$ALLOW"})
+    local run=("$1" --history "$WORK/history" --commit "$commit" "${allow[@]}")
     local outputs=(--html "$folder/trend.html")
     for format in "${!exports[@]}"; do
         outputs+=(--export "$format=$folder/${exports[$format]}")
     done
     mkdir -p "$folder"
-    if accepts; then ackmark gate "${run[@]}" --accept > /dev/null; fi
+    if [[ -z ${AGAINST-} ]]; then
+        # The regression gate records its outcome with the run. Statuses 1 and 5 are outcomes.
+        gate_against_history "$1" "${#results[@]}" --record > /dev/null || (($? == 1 || $? == 5))
+    elif accepts; then
+        ackmark gate "${run[@]}" --accept > /dev/null
+    fi
     ackmark trend "${run[@]}" "${outputs[@]}"
     cp "$folder/trend.html" "$WORK/history/$name.html"
     cp "$folder/history.csv" "$WORK/history/$name.csv"

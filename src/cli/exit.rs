@@ -19,8 +19,8 @@ pub enum Exit {
     /// Status 4: the results were measured in different environments, so they cannot be compared.
     OtherEnvironment,
     /// Status 5: a verdict on a load is inconclusive, a run turned out to differ from its workload,
-    /// or `ackmark gate` could not decide whether there is a regression, with
-    /// `--fail-on-inconclusive` or `--require-baseline`.
+    /// or `ackmark gate` had no run to compare with or, under `--fail-on-inconclusive`, could not
+    /// decide whether there is a regression.
     Inconclusive,
     /// Status 6: a record was lost, or another guarantee about the data was violated.
     DataWrong,

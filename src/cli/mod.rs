@@ -142,8 +142,8 @@ Set up an editor or a shell:
 
 Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, workload or directory;
 3 invalid run (a node failed, records failed or nothing was measured); 4 different environment;
-5 inconclusive (for `gate`, only with --fail-on-inconclusive or --require-baseline); 6 records were
-lost, duplicated or reordered; 130 interrupted, with partial results.";
+5 inconclusive (for `gate`, not compared, or inconclusive with --fail-on-inconclusive); 6 records
+were lost, duplicated or reordered; 130 interrupted, with partial results.";
 
 #[derive(Debug, Subcommand)]
 enum Command {

@@ -343,10 +343,26 @@ fn a_regression_fails_on_its_machine_until_it_is_accepted() {
     repository.replay("workflow_dispatch", &slow, &[("accept", "true")]).ends(0, "accepted");
     repository.replay("pull_request", &slow, &[]).ends(0, "no-regression");
     slow.workload.cluster.insert("brokers".to_owned(), 5.into());
-    repository.replay("push", &slow, &[]).ends(0, "not-compared");
+    repository.replay("push", &slow, &[]).ends(5, "not-compared");
     assert_eq!(repository.commits(), "6");
     // Jobs with different settings keep separate baselines.
     repository.replay("pull_request", &scaled(6.0, 0.002), &[]).ends(1, "regression");
+}
+
+#[test]
+fn an_acceptance_or_an_allowance_in_the_gate_flags_is_recorded() {
+    let repository = Repository::new();
+    let (mut changed, slow) = (with_five_brokers(), scaled(3.0, 0.002));
+    repository.replay("push", &scaled(1.0, 0.002), &[]).ends(0, "not-compared");
+    repository.replay("push", &changed, &[]).ends(5, "not-compared");
+    let job = repository.replay("push", &changed, &[]).ends(5, "not-compared");
+    assert!(job.file("trend.html").contains("failed as NOT COMPARED"));
+    let allowing = [("gate-flags", "--allow workload --record")];
+    repository.replay("push", &changed, &allowing).ends(0, "no-regression");
+    repository.replay("push", &changed, &[]).ends(0, "no-regression");
+    changed.cells = slow.cells;
+    repository.replay("push", &changed, &[("gate-flags", "--accept")]).ends(0, "accepted");
+    repository.replay("push", &changed, &[]).ends(0, "no-regression");
 }
 
 #[test]
@@ -425,7 +441,8 @@ fn the_workloads_of_a_set_share_the_false_alarms_of_one_job() {
     repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");
     script(&repository.path("logging"), r#"echo "$@" >> ../commands; exec ../stand-in "$@""#);
     repository.run("pull_request", &[("program", "../logging"), ("workload", "isr-events")]);
-    assert_eq!(repository.sh("grep -c '^gate .* --gates-in-job 4$' ../commands"), "4");
+    // Each result is judged once for the job's verdict, and once for its line in the history.
+    assert_eq!(repository.sh("grep -c '^gate .* --gates-in-job 4$' ../commands"), "8");
 }
 
 #[test]

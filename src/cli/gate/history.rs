@@ -75,12 +75,15 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
         gates: usize::from(*gates_in_job),
     };
     let judgement = gate::judge(&earlier, &run, &options);
-    // Print the regression gate's warning on standard error only with `--json`, since the text
-    // output already includes it.
-    if common.json
-        && let Some(warning) = judgement.warning()
-    {
-        say(&format!("ackmark: warning: no run in the history is comparable: {warning}"));
+    // Print the regression gate's warnings on standard error only with `--json`, since the text
+    // output already includes them.
+    if common.json {
+        for what in &run.disturbances {
+            say(&format!("ackmark: warning: the run was disturbed: {what}"));
+        }
+        if let Some(warning) = judgement.warning() {
+            say(&format!("ackmark: warning: no run in the history is comparable: {warning}"));
+        }
     }
     if records
         && history.append(judgement.noted_in(run)).map_err(|error| Failure::failed(&error))?

@@ -66,7 +66,7 @@ pub(crate) struct Judgement {
     #[serde(skip_serializing_if = "Option::is_none")]
     ancestor_of: Option<String>,
     /// What else used the machine during the run.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip)]
     disturbances: Vec<String>,
     /// See [`Entry::needs_acceptance`].
     #[serde(skip)]
