@@ -8,7 +8,7 @@ mod inputs;
 
 use std::path::Path;
 
-use ackmark::internals::client::metadata_log::{MetadataLogReader, Read, Unknown};
+use ackmark::internals::client::metadata_log::{MetadataLogReader, Read};
 use ackmark::internals::object_storage::object::{self, Life, Origin, Slice};
 use ackmark::internals::protocol::group::subscription::EmbeddedProtocol;
 use ackmark::internals::protocol::metadata::ClusterMetadata;
@@ -143,8 +143,7 @@ pub fn metadata_log(bytes: &[u8]) -> Verdict {
         }
     };
     let log = [Bytes::from(with_checksums(bytes))];
-    let read =
-        MetadataLogReader::new(Unknown::IsPassedOver).read(&log, Offset(i64::MAX), &mut take);
+    let read = MetadataLogReader::new().read(&log, Offset(i64::MAX), &mut take);
     read.map_err(words)?;
     refused.map_or(Ok(format!("{count} records")), |error| Err(words(error)))
 }

@@ -165,9 +165,6 @@ mod tests {
                       hwm_gate = [\"kip966\", \"legacy\"]\npartitions = [1, 2]\n";
         let text = format!("{TWO_BY_TWO}{matrix}");
         let workload = Workload::from_text(Path::new("t.toml"), &text).expect("a good workload");
-        let several = workload.matrix.started_with().into_iter().filter(|(_, count)| *count > 1);
-        let several: Vec<&str> = several.map(|(key, _)| key).collect();
-        assert_eq!(several, ["durability", "serve_followers", "commit_delay"]);
         let blocks = workload.rounds().remove(0).blocks;
         assert_eq!(blocks.len(), 8);
         assert!(blocks.iter().all(|block| block.cells.len() == 8));

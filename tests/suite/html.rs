@@ -295,13 +295,6 @@ fn isr_changes_and_stalls_are_shown_for_a_cell_without_outages() {
         row.split_whitespace().collect::<Vec<_>>().join(" ").ends_with("7 8 500 us - - -"),
         "{row}"
     );
-    // 1200 us over 500 us and three parts of a fetch of 100 us each.
-    let ratio = |result: &RunResult| {
-        ackmark::internals::report::isr::stall_ratio(result, &result.cells[all])
-    };
-    assert_eq!(ratio(&result), Some(1.5));
-    result.cells[all].factors.hwm_gate = "legacy".to_owned();
-    assert_eq!(ratio(&result), None, "it does not wait for the controller");
     result.cells[all].isr = None;
     assert!(!terminal::render(&result).contains(title));
 }

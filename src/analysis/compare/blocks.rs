@@ -176,13 +176,8 @@ impl Blocks {
     }
 
     /// Returns the number of blocks.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.pooled.histogram_count()
-    }
-
-    /// Returns whether there is no block.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 
     /// Returns the number of independent events in all blocks. This number, not the sample count,

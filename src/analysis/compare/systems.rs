@@ -84,6 +84,7 @@ impl Sides<'_> {
 }
 
 /// Returns a row for each compared metric that both ackmark and Kafka have a value for.
+#[cfg(any(test, feature = "internals"))]
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
     compared(result, seed).into_iter().map(|compared| compared.row).collect()
 }

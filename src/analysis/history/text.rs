@@ -237,6 +237,7 @@ fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) 
 }
 
 /// Describes a step, as in `worse by 15 %: 66.4 us -> 76.1 us, between 1f3a… and 9c2b…`.
+#[cfg(test)]
 pub fn described(series: &Series, step: &Step) -> String {
     let size =
         size(series, Movement { before: step.before, after: step.after, is_worse: step.is_worse });

@@ -6,7 +6,7 @@
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::config::keys::replication::factors::Factors;
 
-use super::document::{self, Block, Table, WIDTH};
+use super::document::{Block, Table};
 use super::scale::{cpu_us, memory_bytes};
 
 /// The minimum number of cells to which a power law is fitted.
@@ -131,12 +131,6 @@ pub fn shown(exponent: Option<f64>) -> String {
     exponent.map_or("-".to_owned(), |value| format!("{:.2}", (100.0 * value).round() / 100.0 + 0.0))
 }
 
-/// Renders the table of growth exponents as text. The text is empty if no quantity takes three or
-/// more values.
-pub fn text(result: &RunResult) -> String {
-    document::text(&[section(result)], WIDTH)
-}
-
 pub(super) fn section(result: &RunResult) -> Block {
     let mut table = Table::new(&["grows\nwith", "\nof"]);
     for measure in &MEASURES {
@@ -154,6 +148,11 @@ pub(super) fn section(result: &RunResult) -> Block {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::report::document::{self, WIDTH};
+
+    fn text(result: &RunResult) -> String {
+        document::text(&[section(result)], WIDTH)
+    }
 
     const STORED: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/results/v2/paced.json"));

@@ -54,7 +54,7 @@ impl Log {
         out: &mut Vec<Bytes>,
     ) -> Result<LogRead<DiskRead>, StorageError> {
         Ok(match self.log.read_as(wanted.from, wanted.until, wanted.bytes_max, runs, out)? {
-            Read::Memory { end_offset, .. } => LogRead::Done(end_offset),
+            Read::Memory { end_offset } => LogRead::Done(end_offset),
             Read::Disk(read) if self.log.submit_read(io, operation, &read) => {
                 LogRead::Started(read)
             }

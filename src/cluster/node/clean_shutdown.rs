@@ -99,21 +99,17 @@ pub(super) fn check_version(path: &Path) -> io::Result<()> {
     Ok(version.map_or(Ok(()), |version| FORMAT.check(version))?)
 }
 
-/// Checks every log against the marker, then deletes the marker. This must precede loading the
-/// logs, so that a crash while loading does not look like a clean stop (KAFKA-10471). Logs that do
-/// not match are marked as untrusted before the deletion, so a crash in between repeats the check.
-///
-/// # Errors
-/// [`LastStopError`]: the marker has a newer version or cannot be deleted, or a directory or log
-/// cannot be read.
+/// Reads the marker and deletes it, as a broker does before it loads its logs.
+#[cfg(test)]
 pub fn take_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
     let last_stop = read_marker(log_dir)?;
     remove_marker(log_dir)?;
     Ok(last_stop)
 }
 
-/// Checks every log against the marker, as [`take_marker`] does, but does not delete the marker. A
-/// process that never opens a log can thus leave the marker for the next process.
+/// Checks every log against the marker, and marks those that do not match as untrusted. The marker
+/// stays, so a process that never opens a log leaves it for the next one. It must be deleted before
+/// the logs are loaded, so that a crash while loading does not look like a clean stop (KAFKA-10471).
 pub(super) fn read_marker(log_dir: &Path) -> Result<LastStop, LastStopError> {
     let path = log_dir.join(FILE_NAME);
     check_version(&path)?;

@@ -69,7 +69,9 @@ use self::fetch::Fetches;
 use self::following::Following;
 use self::groups::Groups;
 pub use self::isr_watch::IsrEvents;
-pub use self::message::{Message, ShardId, ToController};
+#[cfg(test)]
+pub use self::message::ToController;
+pub use self::message::{Message, ShardId};
 use self::produce::Produces;
 use self::remote_wal::{RemoteWal, StoreEvent};
 pub use self::replicas::Tally;
@@ -85,7 +87,7 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::protocol::partition::Partition;
 use crate::kafka::types::{ClockId, MonotonicTime, TopicPartition};
 use crate::kafka::wire::RequestDecoder;
-use crate::runtime::engine::{CloseReason, ConnectionId, Event, Io, OperationId};
+use crate::runtime::engine::{CloseReason, ConnectionId, Event, Io};
 
 /// The delay before the shard wakes itself for another batch of events, if work was left over at
 /// the end of the previous batch.
@@ -452,16 +454,5 @@ impl<P: ShardEnv> Host<P> {
         if let Some(link) = &mut self.link {
             link.tick(cx!(self, io));
         }
-    }
-
-    /// Handles the completion of a write or sync.
-    pub fn written(
-        &mut self,
-        io: &mut dyn Io,
-        operation: OperationId,
-        result: std::io::Result<()>,
-        completed: MonotonicTime,
-    ) {
-        self.on_event(io, Event::Written { operation, result, completed });
     }
 }

@@ -27,6 +27,7 @@ pub mod history;
 pub mod invariants;
 mod io;
 mod log;
+#[cfg(any(test, feature = "internals"))]
 pub mod lone;
 mod message_checks;
 mod operator;
@@ -171,6 +172,7 @@ fn core_count() -> usize {
 
 /// Finds the first seed that violates `invariant`, checking no other. This shows what unsafe
 /// settings can lose.
+#[cfg(any(test, feature = "internals"))]
 pub fn find(mut seeds: Range<u64>, profile: Profile, invariant: &str) -> Option<Failure> {
     seeds.find_map(|seed| {
         let failure = run(seed, profile, None, Some(invariant), &mut Trace::default()).err();

@@ -38,6 +38,7 @@ impl PartitionLog {
     /// # Errors
     /// [`StorageError::Busy`] if some appends are not durable yet. After any other error, the next
     /// start scans the log.
+    #[cfg(any(test, feature = "internals"))]
     pub fn close(&mut self, io: &mut dyn Io) -> Result<Vec<StoredFile>, StorageError> {
         self.check_closable()?;
         let closed = self.settle();

@@ -194,6 +194,7 @@ impl PartitionLog {
     }
 
     /// Returns the log's counters since it was opened.
+    #[cfg(test)]
     pub fn stats(&self) -> LogStats {
         let Segments { begun_count, stall_count, spec, .. } = &self.segments;
         LogStats {
@@ -216,6 +217,7 @@ impl PartitionLog {
     }
 
     /// Panics if one of the log's invariants is violated. Tests and debug builds call this.
+    #[cfg(test)]
     pub fn check_invariants(&self) {
         let (Contents { log_end_offset, epochs, .. }, writes) = (&self.contents, &self.writes);
         assert!(self.log_start_offset() <= writes.durable_offset, "start past durable");

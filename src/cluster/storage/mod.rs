@@ -63,7 +63,7 @@ pub use error::StorageError;
 pub(crate) use format::metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
 pub(crate) use format::versions::check_versions;
 pub(crate) use journal::location::DEFAULT_DIRECTORY as DEFAULT_JOURNAL_DIRECTORY;
-pub use log::{LogStats, PartitionLog, active_segment_start, forget_oldest, memory_bytes};
+pub use log::{PartitionLog, active_segment_start, forget_oldest, memory_bytes};
 pub(crate) use memory::tail_chunk::Runs;
 pub use read::{DiskRead, Read};
 pub use recovery::Recovery;

@@ -33,8 +33,6 @@ pub enum Read {
     Memory {
         /// The offset after the last batch pushed, or the read's start if none was.
         end_offset: Offset,
-        /// The number of bytes pushed.
-        bytes: usize,
     },
     /// The batches are on disk. Submit this read, and pass its result to
     /// [`PartitionLog::complete_disk_read`].
@@ -102,8 +100,8 @@ impl PartitionLog {
             });
         }
         if self.is_in_memory(from) || from >= until {
-            let (end_offset, bytes) = self.writes.tail.read(from, until, bytes_max, runs, out);
-            return Ok(Read::Memory { end_offset, bytes });
+            let end_offset = self.writes.tail.read(from, until, bytes_max, runs, out);
+            return Ok(Read::Memory { end_offset });
         }
         let tail = &self.writes.tail;
         let read = self.segments.plan_read(tail, from, until.min(tail.start_offset()), bytes_max);

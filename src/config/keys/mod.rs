@@ -12,6 +12,7 @@ pub mod defaults;
 pub mod factor;
 pub mod hosts;
 pub mod rebalance;
+#[cfg(any(test, feature = "internals"))]
 pub mod reference;
 pub mod replication;
 pub(crate) mod secrets;

@@ -165,6 +165,7 @@ macro_rules! keys {
             )*
 
             /// Returns the table with every key at its default. Fields that are not keys are empty.
+            #[allow(dead_code, reason = "only some tables need it")]
             pub fn plain() -> $Table {
                 $Table {
                     $( $field: $Table::$field().default, )*
@@ -210,6 +211,7 @@ macro_rules! keys {
             }
 
             /// Returns every key with its value, as written in a file.
+            #[allow(dead_code, reason = "only some tables need it")]
             pub fn written(&self) -> Vec<(&'static str, $crate::config::keys::units::Scalar)> {
                 use $crate::config::keys::values::Values as _;
                 vec![$((
@@ -219,6 +221,7 @@ macro_rules! keys {
             }
 
             /// Returns every key with its value, as stored in a result.
+            #[allow(dead_code, reason = "only some tables need it")]
             pub fn described(&self) -> $crate::config::keys::table::Described {
                 use $crate::config::keys::values::Values as _;
                 let entries: Vec<(&str, serde_json::Value)> = vec![$((

@@ -48,13 +48,6 @@ impl GroupExperiment {
             )
         })
     }
-
-    /// Returns the time at which the last membership change ends, or zero if there is none.
-    pub fn events_end(&self) -> Duration {
-        let most = self.varied.groups(self.group).iter().map(|one| one.members).max();
-        let steps = crate::config::keys::rebalance::event::steps(&self.events, most.unwrap_or(0));
-        steps.last().map_or(Duration::ZERO, |step| step.at)
-    }
 }
 
 #[derive(Deserialize)]

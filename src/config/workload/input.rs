@@ -9,8 +9,9 @@ use super::shipped::Shipped;
 use super::{Note, Workload, omb};
 use crate::config::{ConfigError, files, read};
 
+/// Why a workload cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum InputError {
+pub enum InputError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error("{}: no such file or shipped workload; `ackmark workloads` lists them", .0.display())]
@@ -230,7 +231,6 @@ mod tests {
         let omb = "omb:fixtures/workloads/omb/ten-topics.yaml";
         let read =
             |name: &str, set: &[Override]| Input::open(name.as_ref()).unwrap().read(set).unwrap().0;
-        assert_eq!(read(omb, &[]), Workload::from_file(omb.as_ref()).unwrap());
         for name in Shipped::all().map(|shipped| shipped.name).chain([omb]) {
             let renamed = Workload { name: "x".to_owned(), ..read(name, &[]) };
             assert_eq!(read(name, &["name=x".parse().unwrap()]), renamed);

@@ -28,7 +28,7 @@ pub(crate) use self::unknown_keys::problem as unknown_key;
 
 pub use crate::config::keys::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};
 pub use crate::config::keys::rebalance::group::{
-    Drain, Fencing, Group, MemberHost, OffsetsTopic, OnStateLoss, Policy, ReturnMode,
+    Drain, Fencing, Group, MemberHost, OnStateLoss, Policy, ReturnMode,
 };
 pub(crate) use crate::config::keys::rebalance::upgrade::Offers;
 pub use crate::config::keys::replication::cluster::{Cluster, CommitRouteChoice};
@@ -51,9 +51,9 @@ pub use target::{Link, Role, Target};
 use std::path::Path;
 use std::time::Duration;
 
+use super::ConfigError;
 use super::difference::Differences;
 use super::keys::defaults;
-use super::{ConfigError, files, read};
 use crate::kafka::types::Engine;
 
 /// One experiment.
@@ -86,13 +86,11 @@ impl Workload {
     /// Reads a workload file. `omb:FILE` reads a workload of the OpenMessaging Benchmark.
     ///
     /// # Errors
-    /// [`ConfigError`] if the file cannot be read, is not TOML, has an unknown key, or has a value
+    /// If the file cannot be read, is not TOML, has an unknown key, or has a value
     /// that is invalid or conflicts with another.
-    pub fn from_file(file: &Path) -> Result<Workload, ConfigError> {
-        match file.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
-            Some(foreign) => omb::from_file(&files::expand_home(foreign)),
-            None => Workload::from_text(file, &read::text_of(file)?),
-        }
+    #[cfg(any(test, feature = "internals"))]
+    pub fn from_file(file: &Path) -> Result<Workload, input::InputError> {
+        input::Input::open(file)?.read(&[]).map(|(workload, _)| workload)
     }
 
     /// Parses a workload from `text`. `file` only names it in errors.

@@ -41,12 +41,18 @@ use crate::runtime::measure::machine;
 
 use limits::CpuQuota;
 
-pub use contamination::{Contamination, HostSample, StealLevel};
+#[cfg(test)]
+pub use contamination::StealLevel;
+pub use contamination::{Contamination, HostSample};
 pub use cpu::CpuFacts;
 pub use device::{DeviceCounters, DeviceFacts};
-pub use direct_io::{DirectIo, DirectIoReason, DirectIoUnavailable, direct_io};
+#[cfg(test)]
+pub use direct_io::DirectIoReason;
+pub use direct_io::{DirectIo, DirectIoUnavailable, direct_io};
+#[cfg(test)]
+pub use filesystem::StorageClass;
 pub use filesystem::{
-    FilesystemFacts, NotEnoughSpace, StorageClass, drop_cached, require_free_space, write_back,
+    FilesystemFacts, NotEnoughSpace, drop_cached, require_free_space, write_back,
 };
 pub use floor::{FloorError, FloorSettings, Floors};
 pub use flushes::{SyncPath, try_flushes};

@@ -30,8 +30,7 @@ pub(crate) mod session;
 
 pub use audit::replica_log;
 pub(crate) use deploy::remote;
-pub use load::member_hosts;
 pub(crate) use observe::interference;
-pub use observe::{floors, links, partitions};
+pub use observe::{links, partitions};
 pub(crate) use plan::duration::ExpectedDuration;
 pub use plan::{cell, subject};

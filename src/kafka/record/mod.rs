@@ -23,7 +23,7 @@ pub use batch::{
     validate_produced,
 };
 pub(crate) use batch::{renumber, split_at_crc};
-pub use batches::{Batches, batches};
+pub use batches::batches;
 pub use builder::BatchBuilder;
 #[cfg(test)]
 pub(crate) use compressed::decompressed;
@@ -31,7 +31,9 @@ pub(crate) use compressed::first_value;
 pub(crate) use compressor::Compressor;
 pub use error::BatchError;
 pub use producers::Producers;
-pub use records::{Header, Headers, Record, Records, records, validate_records};
+pub use records::records;
+#[cfg(any(test, feature = "internals"))]
+pub use records::validate_records;
 pub(crate) use timestamps::{TIMESTAMP_AHEAD_MS_MAX, largest_timestamp_ms};
 
 #[cfg(test)]

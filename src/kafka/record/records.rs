@@ -2,7 +2,7 @@
 
 use super::batch::HEADER_BYTES;
 use super::varint::{self, VarintError};
-use super::{BatchError, BatchHeader, Compression, parse_batch};
+use super::{BatchError, Compression, parse_batch};
 
 /// One record, borrowed from its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +55,8 @@ pub fn records(batch: &[u8]) -> Result<Records<'_>, BatchError> {
 
 /// Checks the records of an uncompressed produced batch: as many as claimed, offset deltas 0, 1, 2
 /// …, no byte left over. Compressed batches pass unread.
-pub fn validate_records(batch: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
+#[cfg(any(test, feature = "internals"))]
+pub fn validate_records(batch: &[u8], header: &super::BatchHeader) -> Result<(), BatchError> {
     if header.compression()? != Compression::None {
         return Ok(());
     }

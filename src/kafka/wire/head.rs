@@ -1,6 +1,5 @@
 //! Request and response headers.
 
-use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
 
 use super::error::Problem;
@@ -120,6 +119,7 @@ fn header_error(direction: Direction, reader: &Reader<'_>, problem: Problem) -> 
 
 /// Returns the correlation id at the start of a response frame, which identifies the request that
 /// it answers.
-pub fn correlation_id(frame: &Bytes) -> Option<i32> {
+#[cfg(any(test, feature = "internals"))]
+pub fn correlation_id(frame: &[u8]) -> Option<i32> {
     frame.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))
 }

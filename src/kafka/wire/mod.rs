@@ -60,13 +60,19 @@ pub(crate) use embedded_protocol::subscribed_topics;
 pub use embedded_protocol::{
     encode_assignment, encode_subscription, read_assignment, read_subscription,
 };
-pub use error::{Direction, Problem, WireError};
+#[cfg(test)]
+pub use error::Problem;
+pub use error::WireError;
 pub use fields::{CurrentLeader, millis};
 pub(crate) use first_records::{fetched_records_at, produced_records_at};
 pub(crate) use flat::{Decoded, FrameEncoder, RequestDecoder};
 pub use frame::{encode_request, encode_response, parse_request, parse_response};
-pub use group_record::{GroupRecordError, decode_group_record, encode_group_record};
-pub use head::{RequestHead, correlation_id};
+#[cfg(test)]
+pub use group_record::GroupRecordError;
+pub use group_record::{decode_group_record, encode_group_record};
+pub use head::RequestHead;
+#[cfg(any(test, feature = "internals"))]
+pub use head::correlation_id;
 pub use metadata_record::{
     MetadataRecordError, decode_metadata_record, encode_metadata_batch, encode_metadata_record,
 };

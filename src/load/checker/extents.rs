@@ -62,16 +62,19 @@ impl Extents {
     }
 
     /// Returns the number of extents.
+    #[cfg(test)]
     pub fn len(&self) -> usize {
         self.extents.len()
     }
 
     /// Returns whether there are no extents.
+    #[cfg(test)]
     pub fn is_empty(&self) -> bool {
         self.extents.is_empty()
     }
 
     /// Returns the number of records in all extents, including duplicates.
+    #[cfg(test)]
     pub fn records(&self) -> u64 {
         self.extents.iter().map(|extent| extent.records).sum()
     }

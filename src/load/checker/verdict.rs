@@ -77,6 +77,7 @@ pub struct Verdict {
 
 impl Verdict {
     /// Returns whether no guarantee was violated.
+    #[cfg(any(test, feature = "internals"))]
     pub fn is_sound(&self) -> bool {
         self.violations.is_empty()
     }

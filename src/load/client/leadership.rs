@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::blocking::{Client, ClientError};
-use super::metadata_log::{FETCH_VERSION, MetadataLogReader, Read, ReadError, Unknown};
+use super::metadata_log::{FETCH_VERSION, MetadataLogReader, Read, ReadError};
 use super::wall_clock::WallClock;
 use crate::kafka::protocol::metadata::{Endpoint, PartitionChange, Record};
 use crate::kafka::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId, TopicPartition};
@@ -48,7 +48,7 @@ pub fn watch(
 ) -> Result<(), ReadError> {
     let mut observed = Observed::default();
     topic.clone_into(&mut observed.partition.topic);
-    let mut log = MetadataLogReader::new(Unknown::IsPassedOver);
+    let mut log = MetadataLogReader::new();
     for controller in controllers.iter().cycle() {
         if stop.load(Ordering::Relaxed) {
             break;

@@ -41,6 +41,7 @@ impl Batcher {
 
     /// Encodes the next batch of `partition` if the batch is full or has finished lingering by
     /// `now`. An idempotent producer passes its `sequence`.
+    #[cfg(any(test, feature = "internals"))]
     pub fn next(
         &mut self,
         partition: PartitionId,

@@ -37,16 +37,7 @@ pub enum LoadMode {
     MaxThroughput,
 }
 
-impl LoadMode {
-    /// Returns the mode's name as workload files and results spell it.
-    pub fn name(self) -> &'static str {
-        match self {
-            LoadMode::OpenLoop { .. } => "open-loop",
-            LoadMode::ClosedLoop { .. } => "closed-loop",
-            LoadMode::MaxThroughput => "max-throughput",
-        }
-    }
-}
+impl LoadMode {}
 
 /// The limits of a batch, which closes when it reaches either of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -99,6 +90,7 @@ enum Source {
 impl PartitionLoad {
     /// Creates the load of the partition that `share` names. The load lasts for `end_ns`
     /// nanoseconds.
+    #[cfg(any(test, feature = "internals"))]
     pub fn new(
         mode: LoadMode,
         batching: Batching,
@@ -164,6 +156,7 @@ impl PartitionLoad {
 
     /// Calls `put` with each record of the batch that has closed, oldest first, and moves on to the
     /// next batch. Does nothing if no batch has closed by `now_ns`.
+    #[cfg(test)]
     pub fn take_batch(&mut self, now_ns: u64, mut put: impl FnMut(Due)) {
         if self.closes_ns(now_ns).is_some_and(|closes_ns| closes_ns <= now_ns) {
             self.take_keyed_batch(now_ns, |due, _| put(due));

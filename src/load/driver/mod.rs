@@ -54,10 +54,9 @@ mod timeline;
 mod tracker;
 mod trackers;
 
+#[cfg(feature = "internals")]
 pub use batcher::Batcher;
-pub use producer::PUMP_BATCHES_MAX;
 pub use progress::{Phase, Progress};
-pub use recorder::BatchFacts;
 
 const CLIENT_ID: &str = crate::load::client::quotas::DRIVER_CLIENT_ID;
 

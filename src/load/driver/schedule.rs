@@ -100,15 +100,7 @@ pub enum Arrivals {
     Poisson,
 }
 
-impl Arrivals {
-    /// Returns the name that workload files and results use.
-    pub fn name(self) -> &'static str {
-        match self {
-            Arrivals::Uniform => "uniform",
-            Arrivals::Poisson => "poisson",
-        }
-    }
-}
+impl Arrivals {}
 
 /// Identifies which part of a load's records belongs to one partition, by the partition's index and
 /// the number of partitions.

@@ -14,12 +14,8 @@ use tokio::io::unix::AsyncFd;
 
 use crate::kafka::types::{ClockId, MonotonicTime};
 
-/// The number of clock readings that [`stamp_cost_ns`] averages over, enough that the loop takes
-/// well over a millisecond.
-const COST_READINGS: u64 = 100_000;
-
 /// Reads CLOCK_MONOTONIC, which does not jump when the wall clock is set. This makes no system call
-/// where the kernel offers the vDSO; [`stamp_cost_ns`] measures its cost.
+/// where the kernel offers the vDSO.
 #[inline]
 pub fn now() -> MonotonicTime {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
@@ -107,15 +103,6 @@ fn time_offset() -> Vec<u8> {
     numbers.concat().into_bytes()
 }
 
-/// Mean cost of one [`now`] in nanoseconds, measured over a tight loop (spec/measurement.md M8).
-pub fn stamp_cost_ns() -> f64 {
-    let started = now();
-    for _ in 0..COST_READINGS {
-        std::hint::black_box(now());
-    }
-    now().since(started).as_nanos() as f64 / COST_READINGS as f64
-}
-
 /// Sets the timer slack to 1 ns for the calling thread and for the threads that it starts later.
 /// The kernel's default slack of 50 us would show as schedule lag in every open-loop sample.
 ///
@@ -191,11 +178,6 @@ mod tests {
     fn the_clock_id_is_one_per_boot() {
         assert_eq!(clock_id(), clock_id());
         assert_ne!(clock_id(), ClockId(fnv1a(b"")));
-    }
-
-    #[test]
-    fn a_stamp_costs_something() {
-        assert!(stamp_cost_ns() > 0.0);
     }
 
     #[test]

@@ -17,7 +17,9 @@ mod repeat;
 pub use super::warnings::CellWarning;
 pub use crate::config::difference::Differences;
 pub use crate::config::keys::replication::factors::Factors;
-pub use crate::runtime::measure::environment::{DataDirectory, Fact, RecordedEnvironment};
+#[cfg(any(test, feature = "internals"))]
+pub use crate::runtime::measure::environment::Fact;
+pub use crate::runtime::measure::environment::{DataDirectory, RecordedEnvironment};
 pub use crate::runtime::measure::warning::Warning;
 pub use group::{EventCost, FeltPause, GroupCell, GroupRepeat, Owner, PartitionTimeline, Pauses};
 pub use latency::{CellLatency, Floor, Latency, Reconciliation, Stage, StageBand};

@@ -41,9 +41,13 @@ use tokio::task::LocalSet;
 use self::connection::Service;
 use self::fetch::MetadataReader;
 pub(super) use self::metadata_log::DIRECTORY as METADATA_LOG_DIRECTORY;
-pub use self::metadata_log::{MetadataLogError, Recovery};
+#[cfg(test)]
+pub use self::metadata_log::MetadataLogError;
+pub use self::metadata_log::Recovery;
 use self::raft::Quorum;
-pub use self::raft::{QuorumError, QuorumView, VoterView};
+pub use self::raft::QuorumError;
+#[cfg(test)]
+pub use self::raft::QuorumView;
 use self::rebuild::Rebuild;
 pub use self::seed::{SeedError, seed};
 use self::shell::Shell;

@@ -37,7 +37,7 @@ use crate::kafka::wire::{
     ForgottenTopic, ProducePartition, ProduceRequest, ProduceTopic, Response, TopicRef,
 };
 use crate::runtime::engine::tls::Tls;
-use crate::runtime::engine::{FileId, Waker, Write};
+use crate::runtime::engine::{FileId, OperationId, Waker, Write};
 use crate::runtime::measure::traffic::Traffic;
 
 const TOPIC: TopicId = TopicId([9; 16]);

@@ -199,7 +199,7 @@ fn read_all(
     let mut out: Vec<Bytes> = Vec::new();
     while from < end {
         let next = match log.read(from, end, 1 << 20, &mut out)? {
-            Read::Memory { end_offset, .. } => end_offset,
+            Read::Memory { end_offset } => end_offset,
             Read::Disk(read) => {
                 log.submit_read(io, OperationId(0), &read);
                 let completion = match io.actions.pop() {

@@ -418,8 +418,7 @@ impl Tail {
     /// before `until`. The first is pushed whatever its size, and further ones only within
     /// `bytes_max`.
     ///
-    /// `from` must not be below [`Tail::start_offset`]. Returns the offset after the last batch,
-    /// and the bytes pushed.
+    /// `from` must not be below [`Tail::start_offset`]. Returns the offset after the last batch.
     #[inline]
     pub(in crate::cluster::storage) fn read(
         &self,
@@ -428,7 +427,7 @@ impl Tail {
         bytes_max: usize,
         runs: Runs,
         out: &mut Vec<Bytes>,
-    ) -> (Offset, usize) {
+    ) -> Offset {
         let mut end_offset = from;
         let mut total = 0;
         for chunk in self.chunks_from(from) {
@@ -453,7 +452,7 @@ impl Tail {
                 break;
             }
         }
-        (end_offset, total)
+        end_offset
     }
 
     /// Returns the start of the batch that contains `to`, with its position on disk. Returns `None`
@@ -549,6 +548,7 @@ impl Tail {
         unissued.sum()
     }
 
+    #[cfg(test)]
     pub(in crate::cluster::storage) fn check_invariants(&self) {
         let held: usize = self.chunks.iter().map(TailChunk::held_bytes).sum();
         assert_eq!(self.held_bytes, held, "bytes held");

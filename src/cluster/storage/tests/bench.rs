@@ -224,10 +224,7 @@ impl Bench {
     ) -> (Vec<u8>, Offset) {
         let mut out = Vec::new();
         let end_offset = match self.log.read(from, until, bytes_max, &mut out).expect("in range") {
-            Read::Memory { end_offset, bytes } => {
-                assert_eq!(bytes, out.iter().map(Bytes::len).sum::<usize>());
-                end_offset
-            }
+            Read::Memory { end_offset } => end_offset,
             Read::Disk(read) => {
                 let operation = OperationId(u64::MAX);
                 self.disk.submit_read(operation, read.file, read.position, read.length);

@@ -234,7 +234,7 @@ impl Rig {
         let (mut from, end, mut out) = (log.log_start_offset(), log.log_end_offset(), Vec::new());
         while from < end {
             let next: Offset = match log.read(from, end, 1 << 20, &mut out)? {
-                Read::Memory { end_offset, .. } => end_offset,
+                Read::Memory { end_offset } => end_offset,
                 Read::Disk(read) => {
                     assert!(log.submit_read(&mut self.disk, OperationId(0), &read));
                     log.complete_disk_read(&read, self.disk.take_read(OperationId(0)), &mut out)?

@@ -126,6 +126,7 @@ impl Writes {
         self.commits.flush.is_some()
     }
 
+    #[cfg(test)]
     pub(super) fn check_invariants(&self) {
         let undurable = self.commits.payload_bytes() + self.tail.unissued_bytes();
         assert_eq!(self.undurable_bytes, undurable, "undurable bytes");

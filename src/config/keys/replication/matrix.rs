@@ -161,12 +161,6 @@ macro_rules! matrix {
         )*
     ) => {
         impl Matrix {
-            /// Returns each matrix key that is fixed when a cluster starts, with the number of
-            /// values that the matrix lists for it. A key with several values needs a cluster for
-            /// each.
-            pub fn started_with(&self) -> Vec<(&'static str, usize)> {
-                vec![$( (stringify!($field), self.$list.len()) ),*]
-            }
         }
     };
 }

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use self::driver::Driver;
 use self::yaml::Yaml;
-use super::{Cluster, Note, Workload};
+use super::Cluster;
 use crate::config::files::expand_home;
 use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
 use crate::config::read::{ConfigError, text_of};
@@ -60,20 +60,8 @@ const UNPACED_RATE: u64 = 10_000_000;
 /// is planned.
 const UNPACED_BYTES_PER_S: u64 = 100_000_000;
 
-/// Reads an OpenMessaging Benchmark workload. `file` is its path, optionally followed by a comma
-/// and the path of a driver file.
-///
-/// # Errors
-/// [`ConfigError`] if a file cannot be read, is not a YAML mapping, or has a value that is not
-/// allowed.
-pub(super) fn from_file(file: &Path) -> Result<Workload, ConfigError> {
-    let (workload, notes) = as_toml(file)?;
-    let notes = notes.into_iter().map(Note::Setting).collect();
-    Ok(Workload { notes, ..Workload::from_text(file, &workload)? })
-}
-
-/// Returns the OpenMessaging Benchmark workload in `file` as the TOML text that [`from_file`]
-/// parses, with notes on how the translated load differs from the original.
+/// Returns the OpenMessaging Benchmark workload in `file` as TOML text, with notes on how the
+/// translated load differs from the original. `file` may end in a comma and a driver file's path.
 pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError> {
     let pair = file.to_str().and_then(|both| both.rsplit_once(',')).filter(|_| !file.exists());
     let (file, driver) = match pair {
@@ -288,6 +276,7 @@ mod tests {
     use expect_test::expect_file;
 
     use super::*;
+    use crate::config::workload::Workload;
 
     /// Compares the translation of each `.yaml` file, or its error, with the golden file beside it.
     /// `UPDATE_EXPECT=1` rewrites those.

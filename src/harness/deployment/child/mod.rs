@@ -28,6 +28,7 @@ use self::stdout::Stdout;
 use self::words::StderrTail;
 
 pub use self::end::Ending;
+#[cfg(feature = "internals")]
 pub use self::ports::free_addresses;
 pub(crate) use self::ports::{release_port, reserve_addresses};
 

@@ -11,6 +11,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// No port is available.
+#[cfg(any(test, feature = "internals"))]
 pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
     listeners(ip, count)?.into_iter().map(release_port).collect()
 }

@@ -265,14 +265,6 @@ impl Hosts {
         login.launch(name, &command, file, log)
     }
 
-    /// Copies the ISR event logs of a stopped cluster's brokers into the local folder `cluster`,
-    /// and removes the cluster's data from the hosts. Returns a message for each failure.
-    pub fn collect(&self, cluster: &Path, brokers: usize) -> Vec<String> {
-        let mut complaints = self.fetch_events(cluster, brokers);
-        complaints.extend(self.remove(cluster).err().map(|error| error.to_string()));
-        complaints
-    }
-
     /// Copies the ISR event logs like [`Hosts::collect`], but leaves the data on the hosts.
     pub(crate) fn fetch_events(&self, cluster: &Path, brokers: usize) -> Vec<String> {
         let fetch = |id: BrokerId| -> Result<(), HostError> {

@@ -143,6 +143,7 @@ impl LoopDisk {
     }
 
     /// Returns the disk's mount point.
+    #[cfg(any(test, feature = "internals"))]
     pub fn path(&self) -> &Path {
         &self.mount_point
     }

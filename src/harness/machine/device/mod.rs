@@ -283,7 +283,7 @@ impl DeviceCounters {
     }
 
     /// Returns the counters as a JSON object.
-    pub fn to_json(&self) -> Value {
+    pub fn to_json(self) -> Value {
         let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         json!({
             "writes": self.writes,

@@ -114,7 +114,7 @@ impl Contamination {
     }
 
     /// Returns the measurements as a JSON object.
-    pub fn to_json(&self) -> Value {
+    pub fn to_json(self) -> Value {
         let microseconds = |time: Option<Duration>| {
             text::json(time.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)))
         };

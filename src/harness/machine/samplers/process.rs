@@ -66,7 +66,7 @@ impl ProcessUse {
     /// Returns the object of [`ProcessUse::to_json`], with the CPU time and the context switches
     /// since `before` added. Those are `unknown` without `before`, or if a counter decreased
     /// because the node was restarted.
-    pub fn to_json_since(&self, before: Option<&ProcessUse>) -> Value {
+    pub fn to_json_since(self, before: Option<&ProcessUse>) -> Value {
         let then = before.and_then(|before| before.cpu_time);
         let since = self.cpu_time.zip(then).and_then(|(now, then)| now.checked_sub(then));
         let mut process = self.to_json();
@@ -82,7 +82,7 @@ impl ProcessUse {
     }
 
     /// Returns the usage as a JSON object.
-    pub fn to_json(&self) -> Value {
+    pub fn to_json(self) -> Value {
         json!({
             "memory_bytes": text::json(self.memory_bytes),
             "peak_memory_bytes": text::json(self.peak_memory_bytes),

@@ -129,6 +129,7 @@ impl IsrProposals {
     }
 
     /// Returns the number of proposals that have no response yet.
+    #[cfg(any(test, feature = "internals"))]
     pub fn unanswered(&self) -> usize {
         self.queue.len()
     }

@@ -131,6 +131,7 @@ impl Lifecycle {
     }
 
     /// Returns the current state.
+    #[cfg(any(test, feature = "internals"))]
     pub fn state(&self) -> LifecycleState {
         self.state
     }

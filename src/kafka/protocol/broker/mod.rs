@@ -16,9 +16,10 @@ mod unwritable_logs;
 #[cfg(test)]
 mod tests;
 
+#[cfg(test)]
+pub use clean_shutdown::Problem;
 pub use clean_shutdown::{
-    Damage, FoundLog, LogDirectory, Problem, VouchedLog, clean_registration, damages,
-    previous_broker_epoch,
+    Damage, FoundLog, LogDirectory, VouchedLog, clean_registration, damages, previous_broker_epoch,
 };
 pub(crate) use damaged_logs::DamagedLogs;
 pub(crate) use earlier_run::{EarlierRun, is_damaged_epoch, lacks_earlier_run};

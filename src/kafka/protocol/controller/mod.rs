@@ -33,11 +33,12 @@ mod tests;
 
 use std::collections::VecDeque;
 
-pub use capacity::{
-    FILES_PER_REPLICA, Load, Resources, check_room, connections_max, limit_beside, replicas_max,
-};
+pub use capacity::{FILES_PER_REPLICA, Resources, connections_max, limit_beside, replicas_max};
 pub(crate) use copy_check::{CopyCheck, CopyVerdict};
-pub use heartbeat::{BrokerState, BrokerView, next_state};
+#[cfg(test)]
+pub use heartbeat::BrokerState;
+#[cfg(test)]
+pub use heartbeat::{BrokerView, next_state};
 pub(crate) use notice::Notice;
 pub(crate) use recovery::paused_count;
 pub use request::{

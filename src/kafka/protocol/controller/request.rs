@@ -11,6 +11,7 @@ use crate::kafka::types::{
 
 /// A request from a broker or a client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[allow(dead_code, reason = "only the conformance vectors unregister or assign a directory")]
 pub enum Request {
     /// A broker starts, or amends its registration.
     RegisterBroker(Registration),

@@ -27,6 +27,7 @@ pub struct TopicMetadata {
 impl TopicMetadata {
     /// Returns the effective min ISR of partition 0. Other partitions may have other replica
     /// counts.
+    #[cfg(test)]
     pub fn effective_min_isr(&self, min_isr: usize) -> usize {
         let first = self.partitions.get(&PartitionId(0));
         min_isr.min(first.map_or(min_isr, |first| first.replicas.len()))
@@ -181,6 +182,7 @@ impl ClusterMetadata {
     }
 
     /// Returns the effective min ISR of a topic's partition 0; `None` for an unknown topic.
+    #[cfg(test)]
     pub fn effective_min_isr(&self, id: TopicId) -> Option<usize> {
         let topic = self.topic(id)?;
         Some(topic.effective_min_isr(self.topic_config(&topic.name).min_isr))

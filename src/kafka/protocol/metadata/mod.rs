@@ -18,10 +18,10 @@ mod touched;
 #[cfg(test)]
 mod tests;
 
-pub use cluster::{ApplyError, ClusterMetadata, Misfit, TopicMetadata};
+pub use cluster::{ApplyError, ClusterMetadata, TopicMetadata};
 pub use described::{ConfigSource, DescribedConfig};
 pub(crate) use lineage::Lineage;
-pub use page::{PAGE_PARTITIONS_MAX, Page, PageRequest, PageTopic};
+pub use page::{PageRequest, PageTopic};
 pub use record::{
     BrokerRegistrationChange, ConfigResource, DirectoryId, Endpoint, FeatureRange, IncarnationId,
     PartitionChange, Record, RegisterBroker,

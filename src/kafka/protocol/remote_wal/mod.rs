@@ -42,12 +42,20 @@ pub struct Location {
     pub end_offset: Offset,
 }
 
-pub use batcher::{Batcher, ObjectLimits};
+#[cfg(test)]
+pub use batcher::Batcher;
+pub use batcher::ObjectLimits;
 pub use catalogue::{Found, Notice, Owner, Role, Slice};
-pub use collector::{Collector, Waste};
-pub use copies::{Copies, Copy, Led, Purpose};
+pub use collector::Waste;
+#[cfg(test)]
+pub use copies::Copies;
+pub use copies::{Copy, Led, Purpose};
+#[cfg(test)]
 pub use index::{Entry, Index};
-pub use planner::{Outlook, plan};
+pub use planner::Outlook;
+#[cfg(test)]
+pub use planner::plan;
+#[cfg(test)]
 pub use publisher::Publisher;
-pub use reach::{Known, Reach};
+pub use reach::Known;
 pub use uploads::{Batch, Object, Settings, Stored, Uploads};

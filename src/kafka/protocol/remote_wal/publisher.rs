@@ -29,6 +29,7 @@ impl<T> Publisher<T> {
     /// Declares that object `sequence` holds only these partitions. It may then be offered to
     /// followers ahead of earlier objects, if those are declared too and share no partition with
     /// it.
+    #[cfg(test)]
     pub fn declare(&mut self, sequence: u64, partitions: Vec<TopicPartition>) {
         self.declared.insert(sequence, partitions);
     }

@@ -129,7 +129,7 @@ macro_rules! apis {
 
         /// A request of any API that ackmark speaks.
         #[derive(Clone, Debug, PartialEq)]
-        #[expect(missing_docs, reason = "each variant is the API of its name")]
+        #[allow(missing_docs, reason = "each variant is the API of its name")]
         pub enum Request {
             $($name($file::Request),)*
             /// An ApiVersions request of a version that ackmark does not know. It is answered with
@@ -177,7 +177,7 @@ macro_rules! apis {
 
         /// A response of any API that ackmark speaks.
         #[derive(Clone, Debug, PartialEq)]
-        #[expect(missing_docs, reason = "each variant is the API of its name")]
+        #[allow(missing_docs, reason = "each variant is the API of its name")]
         pub enum Response {
             $($name($file::Response),)*
         }

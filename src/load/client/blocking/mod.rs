@@ -300,6 +300,7 @@ impl Client {
 ///
 /// # Errors
 /// [`ClientError::Connect`].
+#[cfg(test)]
 pub fn listening_at(
     access: &Access,
     address: &str,

@@ -1,7 +1,7 @@
 //! Builds fetch requests for a controller's metadata log and decodes the records in the responses.
 //!
-//! [`Unknown`] selects how records of unknown types are handled. A malformed record or an unknown
-//! version of a known type is always an error, because its effect cannot be determined.
+//! The reader only observes, so it skips records of unknown types. A malformed record or an unknown
+//! version of a known type is an error, because its effect cannot be determined.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,16 +20,6 @@ use crate::kafka::wire::{
 pub const FETCH_VERSION: i16 = 17;
 /// The size limit of a fetch response, in bytes, which a single large batch may exceed.
 const FETCH_BYTES_MAX: i32 = 8 << 20;
-
-/// How to handle a record of an unknown type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Unknown {
-    /// The reader fails. A reader that applies the log must understand every record.
-    EndsTheReading,
-    /// The reader skips the record, and reports the first one of each type. This suits readers that
-    /// only observe.
-    IsPassedOver,
-}
 
 /// An item read from the log.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,7 +40,7 @@ pub enum Read {
 /// Why reading the log cannot continue.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// A record is malformed, or has an unknown type or version.
+    /// A record is malformed, or has an unknown version.
     #[error("cannot read the metadata log at offset {offset}: {source}")]
     Record {
         /// The record's offset.
@@ -76,19 +66,23 @@ pub struct MetadataLogReader {
     last_epoch: LeaderEpoch,
     /// The active controller's epoch, once known. Kafka's controllers reject fetches without it.
     current_epoch: Option<LeaderEpoch>,
-    unknown: Unknown,
     /// The unknown record types that have been reported.
     skipped_types: BTreeSet<u32>,
 }
 
+impl Default for MetadataLogReader {
+    fn default() -> MetadataLogReader {
+        MetadataLogReader::new()
+    }
+}
+
 impl MetadataLogReader {
     /// Creates a reader at offset 0.
-    pub fn new(unknown: Unknown) -> MetadataLogReader {
+    pub fn new() -> MetadataLogReader {
         MetadataLogReader {
             next: Offset::ZERO,
             last_epoch: LeaderEpoch(0),
             current_epoch: None,
-            unknown,
             skipped_types: BTreeSet::new(),
         }
     }
@@ -174,17 +168,15 @@ impl MetadataLogReader {
         Ok(())
     }
 
-    /// Skips an undecodable record if its type is unknown and the reader is set to skip those, and
-    /// fails otherwise. Returns a note for the first skipped record of each type.
+    /// Skips an undecodable record if its type is unknown, and fails otherwise. Returns a note for
+    /// the first skipped record of each type.
     fn unreadable(
         &mut self,
         offset: Offset,
         source: MetadataRecordError,
     ) -> Result<Option<String>, ReadError> {
         match source {
-            MetadataRecordError::UnknownType { api, .. }
-                if self.unknown == Unknown::IsPassedOver =>
-            {
+            MetadataRecordError::UnknownType { api, .. } => {
                 let is_first = self.skipped_types.insert(api);
                 let told = || format!("metadata log, offset {offset}: {source}: skipped");
                 Ok(is_first.then(told))

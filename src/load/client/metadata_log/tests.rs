@@ -55,7 +55,7 @@ fn read(
 
 #[test]
 fn records_are_told_once_up_to_the_high_watermark() {
-    let mut reader = MetadataLogReader::new(Unknown::EndsTheReading);
+    let mut reader = MetadataLogReader::new();
     let chunks = [known(0, &[1, 2]), known(2, &[3]), known(3, &[4])];
     let (taken, ended) = read(&mut reader, &chunks, 3);
     assert_eq!((taken.offsets, ended), (vec![0, 1, 2], Ok(())));
@@ -67,26 +67,9 @@ fn records_are_told_once_up_to_the_high_watermark() {
 }
 
 #[test]
-fn who_applies_the_log_stops_at_what_it_does_not_know_and_names_it() {
-    let value = encode_metadata_record(&feature(1));
-    for (strange, named) in
-        [(STRANGE_TYPE, "type 99, version 3"), (NEWER_TOPIC, "type 2, version 1")]
-    {
-        let mut reader = MetadataLogReader::new(Unknown::EndsTheReading);
-        let chunks = [batch(0, &[&value, strange, &value])];
-        for offsets in [vec![0], vec![]] {
-            let (taken, ended) = read(&mut reader, &chunks, 3);
-            let said = ended.expect_err("it does not know that").to_string();
-            assert!(said.contains("offset 1:") && said.contains(named), "{said}");
-            assert_eq!(taken.offsets, offsets, "it does not get past it");
-        }
-    }
-}
-
-#[test]
 fn who_watches_passes_over_unknown_types_and_says_so_once() {
     let value = encode_metadata_record(&feature(1));
-    let mut reader = MetadataLogReader::new(Unknown::IsPassedOver);
+    let mut reader = MetadataLogReader::new();
     let chunks = [batch(0, &[STRANGE_TYPE, &value]), batch(2, &[STRANGE_TYPE, &value])];
     let (taken, ended) = read(&mut reader, &chunks, 4);
     assert_eq!((taken.offsets, ended), (vec![1, 3], Ok(())));
@@ -96,27 +79,25 @@ fn who_watches_passes_over_unknown_types_and_says_so_once() {
 
 #[test]
 fn who_watches_stops_at_a_newer_version_of_what_it_knows() {
-    let mut reader = MetadataLogReader::new(Unknown::IsPassedOver);
+    let mut reader = MetadataLogReader::new();
     let (_, ended) = read(&mut reader, &[batch(0, &[NEWER_TOPIC])], 1);
     let said = ended.expect_err("it may concern what is watched").to_string();
     assert!(said.contains("offset 0:") && said.contains("type 2, version 1"), "{said}");
 }
 
 #[test]
-fn damaged_bytes_end_every_reading() {
-    for unknown in [Unknown::EndsTheReading, Unknown::IsPassedOver] {
-        let mut bytes = known(1, &[1]).to_vec();
-        *bytes.last_mut().expect("a batch") ^= 1;
-        let mut reader = MetadataLogReader::new(unknown);
-        let (taken, ended) = read(&mut reader, &[known(0, &[1]), bytes.into()], 2);
-        assert_eq!(taken.offsets, [0]);
-        assert!(matches!(ended, Err(ReadError::Batch { next: Offset(1), .. })), "{ended:?}");
-    }
+fn damaged_bytes_end_the_reading() {
+    let mut bytes = known(1, &[1]).to_vec();
+    *bytes.last_mut().expect("a batch") ^= 1;
+    let mut reader = MetadataLogReader::new();
+    let (taken, ended) = read(&mut reader, &[known(0, &[1]), bytes.into()], 2);
+    assert_eq!(taken.offsets, [0]);
+    assert!(matches!(ended, Err(ReadError::Batch { next: Offset(1), .. })), "{ended:?}");
 }
 
 #[test]
 fn what_kafka_wants_to_be_told_is_learned_from_its_refusals_and_batches() {
-    let mut reader = MetadataLogReader::new(Unknown::IsPassedOver);
+    let mut reader = MetadataLogReader::new();
     let asked = |reader: &MetadataLogReader| {
         let request = reader.request(None, Duration::ZERO);
         let partition = request.topics[0].partitions[0];

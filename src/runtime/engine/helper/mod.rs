@@ -65,6 +65,7 @@ impl Helper {
 
     /// Submits a write to the thread. `fd` must stay open until the write's [`Completion`] has been
     /// drained.
+    #[cfg(test)]
     pub fn submit(&mut self, write: Write, fd: RawFd) {
         self.submit_vectored(write, Vec::new(), fd);
     }

@@ -26,9 +26,6 @@ use super::reactor::{Backend, Connection, Reactor, Read};
 use super::{App, EngineError, Limits, LoopOptions, Waker, Write, affinity, helper, socket};
 use crate::kafka::types::{Idle, MonotonicTime, Sync};
 
-/// Which io_uring set-up was obtained, for the report.
-pub use self::ring::SetupFlags;
-
 /// IORING_RECVSEND_POLL_FIRST (5.19): wait for the socket before the first try.
 const POLL_FIRST: u16 = 1;
 
@@ -52,11 +49,6 @@ fn run_on<A: App>(mut reactor: Reactor<Uring>, mut app: A) -> Result<A, EngineEr
         std::mem::forget(reactor);
     }
     ended.unwrap_or_else(|panic| Err(EngineError::panicked("uring", &*panic))).map(|()| app)
-}
-
-/// Returns the set-up flags that this kernel grants, without starting an event loop.
-pub fn probe() -> Result<SetupFlags, EngineError> {
-    Ring::new(Idle::Sleep).map(|ring| ring.flags())
 }
 
 /// Returns whether io_uring is forbidden to this process, missing or too old. A lack of memory or

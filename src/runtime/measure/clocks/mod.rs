@@ -109,6 +109,7 @@ impl Clocks {
     ///
     /// The follower's timestamps are zeroed if its clock is unknown, or if they do not fit between
     /// the leader's times of serving that follower and receiving its acknowledgement.
+    #[cfg(test)]
     pub fn told(&self, own: ClockId, stamps: BrokerStamps) -> BrokerStamps {
         self.aligned(own, stamps, (MonotonicTime::ZERO, MonotonicTime(u64::MAX)))
     }

@@ -18,10 +18,6 @@ pub enum Class {
 }
 
 impl Class {
-    /// All classes, in order of severity.
-    pub const ALL: [Class; 4] =
-        [Class::Untouched, Class::Returned, Class::Transferred, Class::Lost];
-
     /// The name used in results.
     pub fn name(self) -> &'static str {
         match self {

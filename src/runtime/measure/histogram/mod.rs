@@ -213,6 +213,7 @@ impl LatencyHistogram {
     /// Counts the time from `from` to `to`. If the clock went back between them there is no
     /// sample; the anomaly is counted instead, and `false` returned (spec/measurement.md M7).
     #[inline]
+    #[cfg(test)]
     pub fn record_between(&mut self, from: MonotonicTime, to: MonotonicTime) -> bool {
         match to.0.checked_sub(from.0) {
             Some(value_ns) => {

@@ -62,6 +62,7 @@ impl Composition {
     /// Counts the records of one batch. `lags` yields pairs of a [`Stage::ScheduleLag`] (the wait
     /// to be sent, in nanoseconds) and the number of records that had it. `gaps` has the lengths of
     /// the later stages, which all of the records share.
+    #[cfg(any(test, feature = "internals"))]
     pub fn record(&mut self, gaps: &Gaps, lags: impl Iterator<Item = (u64, u64)>) {
         self.record_lingered(gaps, lags, u64::MAX);
     }

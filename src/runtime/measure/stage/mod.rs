@@ -165,6 +165,7 @@ impl Gaps {
     }
 
     /// The sum of the gaps: the batch's latency.
+    #[cfg(test)]
     pub fn total_ns(&self) -> u64 {
         self.path().iter().map(|(_, gap_ns)| gap_ns).sum()
     }
@@ -357,6 +358,7 @@ impl StageHistograms {
     }
 
     /// The stages that have samples, in path order.
+    #[cfg(any(test, feature = "internals"))]
     pub fn iter(&self) -> impl Iterator<Item = (Stage, &LatencyHistogram)> {
         Stage::in_path_order()
             .into_iter()

@@ -19,24 +19,16 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 
 use crate::kafka::types::{DurabilityMode, Preparation};
 
-use super::pattern;
-use super::scratch::{Scratch, ScratchError};
-use crate::harness::machine::filesystem::{NotEnoughSpace, require_free_space};
+use super::scratch::ScratchError;
+use crate::harness::machine::filesystem::NotEnoughSpace;
 
-pub use output::{FioLatency, FioResult, parse};
-
-/// The write size of [`sequential_buffered_bandwidth`] in bytes, which equals the batch size of a
-/// throughput run. `SEQUENTIAL_FILE_BYTES` is large enough to time, and small enough to be written
-/// before the kernel begins write-back.
-const SEQUENTIAL_WRITE_BYTES: usize = 64 << 10;
-const SEQUENTIAL_FILE_BYTES: u64 = 384 << 20;
-const SEQUENTIAL_RUNS: usize = 3;
+pub use output::{FioResult, parse};
 
 /// One job for fio: sequential writes of equal length, one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FioPattern {
     /// The file to write. Unless `end` is [`FioEnd::FileGrown`], the file must already hold
-    /// `file_bytes` zeros (see [`zero_filled_file`]), and fio creates no file or folder.
+    /// `file_bytes` zeros, and fio creates no file or folder.
     pub path: PathBuf,
     /// The durability mode, which determines how fio syncs and which I/O engine it uses: io_uring
     /// for the direct modes, and psync for the buffered ones.
@@ -56,8 +48,6 @@ pub struct FioPattern {
 pub enum FioEnd {
     /// Overwrites the file repeatedly for this long.
     Time(Duration),
-    /// Stops at this duration or byte count, whichever comes first.
-    TimeOrBytes(Duration, u64),
     /// Stops when a new file has grown to its full length, in preallocated space.
     FileGrown,
 }
@@ -99,27 +89,12 @@ pub enum FioError {
     /// There is not enough free space for the files.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
-    /// The file could not be filled with zeros.
-    #[error("{}: cannot fill the file with zeros", path.display())]
-    Fill {
-        /// The path of the file.
-        path: PathBuf,
-        /// The underlying I/O error.
-        #[source]
-        source: io::Error,
-    },
 }
 
 /// Returns the output of `fio --version`, or `None` if fio is not installed.
 pub fn version() -> Option<String> {
     let output = Command::new("fio").arg("--version").output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
-}
-
-/// Creates and syncs a file of `file_bytes` zeros, for fio or a probe to overwrite.
-pub fn zero_filled_file(path: &Path, file_bytes: u64) -> Result<(), FioError> {
-    pattern::zero_filled(path, file_bytes)
-        .map_err(|source| FioError::Fill { path: path.to_owned(), source })
 }
 
 /// Runs one job and waits for its result.
@@ -182,31 +157,6 @@ fn run_with(job: &FioPattern, arguments: Vec<String>) -> Result<FioResult, FioEr
     })
 }
 
-/// Returns the bytes per second at which fio appends to a file in the page cache, with 64 KiB
-/// writes and no sync. The result is the median of three runs of 384 MiB.
-///
-/// Each run has its own file, and none is removed until all runs have ended, so that every run
-/// fills fresh memory pages as a growing log does. Recently freed pages are several times faster to
-/// fill, especially in a virtual machine, whose host must allocate memory for each fresh page.
-pub fn sequential_buffered_bandwidth(directory: &Path) -> Result<f64, FioError> {
-    require_free_space(directory, SEQUENTIAL_FILE_BYTES * SEQUENTIAL_RUNS as u64)?;
-    let scratch = Scratch::create(directory)?;
-    let one_run = |index| {
-        run(&FioPattern {
-            path: scratch.path().join(format!("sequential-{index}")),
-            mode: DurabilityMode::PageCache,
-            write_bytes: SEQUENTIAL_WRITE_BYTES,
-            file_bytes: SEQUENTIAL_FILE_BYTES,
-            end: FioEnd::FileGrown,
-            rate_per_second: None,
-        })
-        .map(|result| result.bytes_per_second)
-    };
-    let mut rates = (0..SEQUENTIAL_RUNS).map(one_run).collect::<Result<Vec<f64>, _>>()?;
-    rates.sort_by(f64::total_cmp);
-    Ok(rates[SEQUENTIAL_RUNS / 2])
-}
-
 /// Returns fio's I/O engine for the direct modes: `io_uring`, or `psync` if io_uring is denied.
 pub(in crate::harness::machine) fn direct_engine() -> &'static str {
     if crate::runtime::engine::uring::is_denied() { "psync" } else { "io_uring" }
@@ -246,10 +196,6 @@ fn arguments(job: &FioPattern) -> Vec<String> {
     match job.end {
         FioEnd::Time(time) => {
             arguments.extend([runtime(time), "--time_based=1".to_owned()]);
-            arguments.extend(existing);
-        }
-        FioEnd::TimeOrBytes(time, bytes) => {
-            arguments.extend([runtime(time), format!("--io_size={bytes}")]);
             arguments.extend(existing);
         }
         FioEnd::FileGrown => arguments.push("--fallocate=keep".to_owned()),

@@ -85,8 +85,7 @@ fn arguments_carry_engine_sync_unit_and_escape() {
     assert!(!line(DurabilityMode::PageCache).contains("--fdatasync"));
 
     let line = |end| arguments(&FioPattern { end, ..job(DurabilityMode::PageCache) }).join(" ");
-    let bounded = line(FioEnd::TimeOrBytes(Duration::from_secs(1), 4096));
-    assert!(bounded.contains("--runtime=1000ms --io_size=4096"), "{bounded}");
+    let bounded = line(FioEnd::Time(Duration::from_secs(1)));
     assert!(bounded.contains("--allow_file_create=0"), "{bounded}");
     let grown = line(FioEnd::FileGrown);
     assert!(!grown.contains("--runtime") && !grown.contains("allow_file_create"), "{grown}");
@@ -100,9 +99,9 @@ fn fio_itself_runs_each_buffered_pattern_where_it_is_installed() {
     }
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("file");
-    zero_filled_file(&path, 1 << 20).unwrap();
+    crate::harness::machine::probes::pattern::zero_filled(&path, 1 << 20).unwrap();
     for mode in [DurabilityMode::PageCache, DurabilityMode::Fsync] {
-        let end = FioEnd::TimeOrBytes(Duration::from_secs(1), 256 << 10);
+        let end = FioEnd::Time(Duration::from_millis(200));
         let result =
             run(&FioPattern { path: path.clone(), end, rate_per_second: None, ..job(mode) });
         let result = result.unwrap();

@@ -35,7 +35,7 @@ use crate::harness::machine::{
 use crate::runtime::measure::warning::Severity;
 
 pub use bandwidth::Bandwidth;
-pub use cell::{FioCell, PacedCell, ProbeCell};
+pub use cell::{PacedCell, ProbeCell};
 
 /// The durability modes that a probe measures, in the order in which they are reported.
 pub(crate) const MODES: [DurabilityMode; 5] = [
@@ -229,7 +229,7 @@ impl Probe {
             "skipped": skipped.collect::<Vec<_>>(),
             "fio_version": self.fio_version,
             "device_counters": crate::harness::machine::text::json(
-                self.device_counters.as_ref().map(DeviceCounters::to_json),
+                self.device_counters.map(DeviceCounters::to_json),
             ),
             "contamination": self.contamination.to_json(),
             "appends": self.appends.iter().map(ProbeCell::to_json).collect::<Vec<_>>(),

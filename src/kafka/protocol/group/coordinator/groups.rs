@@ -117,6 +117,7 @@ impl Coordinator {
     }
 
     /// Returns the groups by id; empty while loading.
+    #[cfg(any(test, feature = "internals"))]
     pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
         self.groups.iter().map(|(name, group)| (name.as_str(), group))
     }

@@ -27,13 +27,15 @@ mod reconciling;
 mod record;
 mod sync;
 
+#[cfg(test)]
 pub use group::Group;
 pub use groups::{Coordinator, Input};
 pub(crate) use message::Details;
+#[cfg(test)]
+pub use message::JoinedMember;
 pub use message::{
     Answer, AppendId, ByPartition, ClientIdentity, CommitOffsets, Description, Join, Joined,
-    JoinedMember, ListedGroup, MemberDescription, MemberIdentity, Output, Reconcile, Request,
-    Settings, Sync, Synced,
+    ListedGroup, MemberIdentity, Output, Reconcile, Request, Settings, Sync, Synced,
 };
 pub use placement::{OFFSETS_TOPIC, partition_of};
 pub use record::{Change, CommittedOffset, Record, StoredGroup, StoredMember, StoredOffset};

@@ -60,6 +60,7 @@ impl GroupLeader {
     }
 
     /// Returns the protocol and policy that this assignor runs.
+    #[cfg(test)]
     pub fn offer(&self) -> &Offer {
         &self.offer
     }
