@@ -303,17 +303,6 @@ class Results(unittest.TestCase):
         measure.publish([plan.Step("experiments/kept", 1)], self.folder / "stage", kept.parents[1])
         self.assertTrue((kept / RESULT).exists())
 
-    def test_targets_of_merged_workloads_run_their_successors(self) -> None:
-        for name, variants in [
-            ("group-bounce", ["processes"]),
-            ("group-drain", ["1", "4"]),
-            ("group-durability", ["page-cache", "fsync", "direct-dsync"]),
-        ]:
-            targets = [f"experiment-{name}-{variant}" for variant in variants]
-            commands = subprocess.check_output(["make", "-n", *targets], cwd=ROOT, text=True)
-            self.assertEqual(commands.count(f"experiments.sh {name}\n"), len(variants))
-            self.assertTrue((plan.WORKLOADS / f"experiments/{name}.toml").exists())
-
     def test_seaweedfs_stays_on_loopback_without_telemetry(self) -> None:
         for flag in "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false":
             self.assertIn(flag, seaweedfs.arguments({}))

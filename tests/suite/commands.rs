@@ -216,7 +216,10 @@ fn a_damaged_file_is_named_in_one_message() {
     ];
     for (command, whole) in kinds {
         let half = whole.len() / 2;
-        let no_text = [&whole[..half], &b"\xff"[..], &whole[half..]].concat();
+        // The middle of the workload is a comment, in which any byte is allowed.
+        let name = whole.windows(6).position(|bytes| bytes == b"\"gate\"");
+        let at = name.filter(|_| whole == workload).map_or(half, |quote| quote + 1);
+        let no_text = [&whole[..at], &b"\xff"[..], &whole[at..]].concat();
         let mut damages = vec![Some(&b""[..]), Some(&no_text), None];
         // Half of a workload may be one.
         if whole != workload {

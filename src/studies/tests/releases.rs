@@ -108,6 +108,8 @@ fn shares_and_the_verdicts_of_their_release_keep_their_outcomes() {
     ] {
         for release in ["2afb42f6", "4a7a1b85", "b564ec2e"] {
             let (then, now) = summaries(release, name);
+            // Only this run on a cluster had enough samples for a p99.
+            let count = count + usize::from((release, name) == ("b564ec2e", "cluster-verdicts"));
             assert_same_figures(&then, &now, count);
             assert_same_outcomes(&then["verdict"], &now["verdict"]);
         }
