@@ -29,7 +29,6 @@ mod system_calls;
 mod tests;
 mod text;
 pub mod uring;
-pub(crate) mod warm_memory;
 pub mod warnings;
 
 use std::path::Path;

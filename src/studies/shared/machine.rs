@@ -10,7 +10,6 @@ use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
-use crate::harness::machine::warm_memory::WarmMemory;
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::session::{Method, Repeats};
 use crate::runtime::measure::environment::OtherWork;
@@ -66,17 +65,6 @@ pub(crate) trait Machine {
     /// is thus its minimum length.
     fn quiet_time(&self) -> Duration {
         Duration::ZERO
-    }
-
-    /// Keeps up to `bytes` of free memory from the hypervisor, if it takes memory back from the
-    /// brokers' machine. This takes at most about `allowed`.
-    fn warm_memory(
-        &self,
-        _bytes: u64,
-        _allowed: Duration,
-        _stop: &AtomicBool,
-    ) -> Option<WarmMemory> {
-        None
     }
 
     /// Checks that `rings` rings of `io_uring` can be set up on this machine.

@@ -21,7 +21,6 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::machine::samplers::monitor::Directory;
 use crate::harness::machine::scratch::Scratch;
-use crate::harness::machine::warm_memory::WarmMemory;
 use crate::harness::machine::{UringUnavailable, uring_available};
 use crate::harness::machine::{aftermath, direct_io, drop_cached, owned_folder, write_back};
 use crate::harness::runner::interference::Interference;
@@ -282,10 +281,6 @@ impl Machine for RealMachine {
 
     fn quiet_time(&self) -> Duration {
         aftermath::quiet_time(self.hosts.is_some())
-    }
-
-    fn warm_memory(&self, bytes: u64, allowed: Duration, stop: &AtomicBool) -> Option<WarmMemory> {
-        self.hosts.is_none().then(|| WarmMemory::keep(bytes, allowed, stop))?
     }
 
     fn check_rings(&self, rings: usize) -> Result<()> {

@@ -19,7 +19,7 @@ use self::quiet::Writes;
 use super::balloon::reports_free_pages;
 use super::filesystem::{evict, for_each_file, write_back};
 use super::probes::scratch::trial_path;
-use super::{text, warm_memory};
+use super::text;
 use crate::config::host_limits;
 
 /// The least amount of freed files or memory after which the harness waits for disk stalls to end
@@ -70,12 +70,11 @@ pub(crate) fn file_bytes(folder: &Path) -> u64 {
 ///
 /// Large logs stay cached if the hypervisor reclaims free pages and memory is ample. Dropping them
 /// would then stall the disk, and the next load would reuse their pages, which are faster to fill
-/// than the fresh pages that the previous load got. Neither happens with [`warm_memory`], which the
-/// next load must get back.
+/// than the fresh pages that the previous load got.
 pub(crate) fn release_cache(folders: &[impl AsRef<Path>]) {
     let bytes: u64 = folders.iter().map(|folder| file_bytes(folder.as_ref())).sum();
     let is_ample = || unlimited_free_bytes() >= Some(SPARE_MEMORY_FACTOR * bytes);
-    if bytes >= DISTURBING_BYTES && reports_free_pages() && !warm_memory::is_kept() && is_ample() {
+    if bytes >= DISTURBING_BYTES && reports_free_pages() && is_ample() {
         return;
     }
     for folder in folders {
@@ -87,7 +86,7 @@ pub(crate) fn release_cache(folders: &[impl AsRef<Path>]) {
 
 /// Returns the machine's free memory in bytes, or `None` if a limit restricts this process to less
 /// than the machine's memory.
-pub(super) fn unlimited_free_bytes() -> Option<u64> {
+fn unlimited_free_bytes() -> Option<u64> {
     let meminfo = text::read("/proc/meminfo")?;
     let bytes = |key| {
         let kib: u64 = text::field(&meminfo, key)?.split(' ').next()?.parse().ok()?;

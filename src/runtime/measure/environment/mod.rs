@@ -41,8 +41,6 @@ table! {
         effective_cpus: Fact<f64>,
         /// Whether the hypervisor takes free memory back.
         free_page_reporting: Fact<bool>,
-        /// The bytes of memory that were kept from the hypervisor during the run.
-        warm_memory_bytes: Fact<u64>,
         /// A digest of the machine's identity and of ackmark's version and build profile.
         fingerprint: Fact<String>,
         /// The run's data directories.

@@ -122,20 +122,14 @@ fn ms(ns: u64) -> f64 {
     (ns / 1_000) as f64 / 1e3
 }
 
-/// Warns if `result` has a long outage whose page cache outgrew the memory that was kept from the
-/// hypervisor. Faulting that memory in can halve the copying rate, and how much of it a run gets is
-/// a matter of chance.
+/// Warns if `result` has a buffered long outage on a machine whose hypervisor takes free memory
+/// back. Faulting that memory in can halve the copying rate, and how much of it a run gets is a
+/// matter of chance.
 pub(in crate::studies::isr_cost) fn copying_doubt(result: &RunResult) -> Option<Warning> {
-    let Event { outage, details, .. } = Event::find(result)?;
+    Event::find(result)?;
     let factors = &result.cells.first()?.factors;
-    let replicas = result.workload.cluster.get("replication_factor")?.as_f64()?;
-    let bytes_per_s = replicas * factors.rate_per_s? as f64 * factors.record_bytes as f64;
-    let caught_up_ns = 1_000 * outage.at_us + outage.fault_ns + details.late_after_return_ns;
-    let cached_bytes = bytes_per_s * caught_up_ns as f64 / 1e9;
-    let warm_bytes = result.environment.warm_memory_bytes.copied();
-    let is_warm = warm_bytes.is_some_and(|bytes| bytes as f64 >= cached_bytes);
     let is_buffered = !factors.durability.starts_with("direct");
-    let cause = free_page_reporting(&result.environment).filter(|_| is_buffered && !is_warm)?;
+    let cause = free_page_reporting(&result.environment).filter(|_| is_buffered)?;
     Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))
 }
 

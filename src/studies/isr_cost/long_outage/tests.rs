@@ -193,19 +193,6 @@ fn free_page_reporting_puts_only_a_buffered_long_outage_in_doubt() {
 }
 
 #[test]
-fn a_long_outage_is_not_in_doubt_if_its_page_cache_fitted_into_the_warm_memory() {
-    // Three replicas store 50 MB/s for the lead of 5 s, the outage of 20 s and 10 s of catching up.
-    for (warm_bytes, is_doubted) in [(5_000_000_000_u64, true), (5_500_000_000, false)] {
-        let mut result = result(&plan(20, System::Ackmark), Gate::With, 3.0);
-        result.environment.free_page_reporting = true.into();
-        result.environment.warm_memory_bytes = warm_bytes.into();
-        let factors = &mut result.cells[0].factors;
-        (factors.rate_per_s, factors.record_bytes) = (Some(50_000), 1_000);
-        assert_eq!(findings::copying_doubt(&result).is_some(), is_doubted, "{warm_bytes}");
-    }
-}
-
-#[test]
 fn a_run_without_a_usable_outage_gives_its_reason() {
     let plan = plan(20, System::Ackmark);
     let problem = |spoil: fn(&mut RunResult)| {

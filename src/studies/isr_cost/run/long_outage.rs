@@ -10,7 +10,6 @@ use crate::analysis::results::outages::followers_stop;
 use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
 use crate::config::workload::Workload;
-use crate::harness::machine::warm_memory::WarmMemory;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
@@ -293,7 +292,6 @@ pub(super) struct LongRunner<'a> {
 impl LongRunner<'_> {
     pub(super) fn measure(&mut self) -> Result<Measured> {
         let plan = &self.work.plan;
-        let warm = self.warm_memory();
         let mut results: Vec<RunResult> = Vec::new();
         let mut is_repeated = false;
         while let Some(gate) = Gate::BOTH.get(results.len()).copied() {
@@ -305,12 +303,9 @@ impl LongRunner<'_> {
                 // them only until the lag limit has passed.
                 after_return_s = after_return_s.min(self.work.after_return_s(1.0));
             }
-            let Some(mut result) = self.run(gate, after_return_s)? else {
+            let Some(result) = self.run(gate, after_return_s)? else {
                 return Ok(Err(self.why_stopped().to_owned()));
             };
-            if let Some(warm) = &warm {
-                result.environment.warm_memory_bytes = warm.bytes.into();
-            }
             let least = self.work.run_cost(CATCH_UP_LEAST).times(runs_left);
             match Event::usable(plan, &result) {
                 Ok(_) => results.push(result),
@@ -324,17 +319,6 @@ impl LongRunner<'_> {
         let [with, without] = [0, 1].map(|index| Event::usable(plan, &results[index]));
         let found = with.and_then(|with| Ok(findings::of(plan, &workload, [with, without?])));
         Ok(found.map(|found| (found, results)).map_err(|unusable| unusable.reason().to_owned()))
-    }
-
-    /// Prepares the memory for one run's page cache, so that the followers copy at the same rate
-    /// however long the outage is. It takes at most half of the time that both runs can spare.
-    fn warm_memory(&self) -> Option<WarmMemory> {
-        if self.work.plan.mode.is_direct() {
-            return None;
-        }
-        let spare_s = (self.left().seconds - self.work.least().seconds).max(0.0);
-        let bytes = self.work.run_cost(CATCH_UP_LEAST).bytes as u64;
-        self.machine.warm_memory(bytes, Duration::from_secs_f64(spare_s / 2.0), self.interrupt)
     }
 
     /// Runs one variant. Returns `None` if it was interrupted, or had no time or space.
