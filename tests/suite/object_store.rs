@@ -3,7 +3,7 @@
 use ackmark::internals::types::Purpose;
 
 use crate::runs::Run;
-use crate::s3_service::{BUCKET, KEY_ID, SECRET, Service};
+use crate::s3_service::{BUCKET, KEY_ID, Refusals, SECRET, Service};
 
 fn start(service: &Service, bucket: &str) -> Run {
     let workload = format!(
@@ -20,8 +20,12 @@ fn start(service: &Service, bucket: &str) -> Run {
 fn followers_read_objects_of_a_service_and_none_is_left_there() {
     let service = Service::start();
     let mut stored = Vec::new();
-    let ended =
-        start(&service, BUCKET).after("measuring the floor again", |_| stored = service.keys());
+    // The service asks the run to slow down at its start, and again in its clean-up.
+    service.refuse(Refusals { listings: 1, ..Refusals::default() });
+    let ended = start(&service, BUCKET).after("measuring the floor again", |_| {
+        stored = service.keys();
+        service.refuse(Refusals { listings: 1, deletions: 1, keys: 1 });
+    });
     let result = ended.result();
     let messages = |purpose: Purpose| {
         let flows = result.cells[0].traffic.iter();

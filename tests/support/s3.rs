@@ -24,9 +24,26 @@ pub const SECRET: &str = "a secret of the tests";
 /// By name.
 type Objects = Arc<Mutex<BTreeMap<String, Bytes>>>;
 
-struct Shelf(Objects);
+/// How many of the next requests of each kind get the error SlowDown.
+#[derive(Default)]
+pub struct Refusals {
+    pub listings: u32,
+    /// Whole bulk deletions, which get status 503.
+    pub deletions: u32,
+    /// Single keys of a bulk deletion, whose response has status 200.
+    pub keys: u32,
+}
+
+struct Shelf(Objects, Arc<Mutex<Refusals>>);
 
 impl Shelf {
+    /// Returns whether a refusal of this `kind` is due, and uses it up.
+    fn refuses(&self, kind: fn(&mut Refusals) -> &mut u32) -> bool {
+        let mut refusals = self.1.lock().expect("nobody panicked");
+        let left = kind(&mut refusals);
+        std::mem::replace(left, left.saturating_sub(1)) > 0
+    }
+
     /// Does something with the objects of a bucket.
     fn of<T>(
         &self,
@@ -116,12 +133,22 @@ impl S3 for Shelf {
         request: S3Request<DeleteObjectsInput>,
     ) -> S3Result<S3Response<DeleteObjectsOutput>> {
         let DeleteObjectsInput { bucket, delete, .. } = request.input;
+        if self.refuses(|left| &mut left.deletions) {
+            return Err(s3_error!(SlowDown));
+        }
         self.of(&bucket, |objects| {
-            let deleted = delete.objects.into_iter().map(|ObjectIdentifier { key, .. }| {
-                objects.remove(&key);
-                DeletedObject { key: Some(key), ..Default::default() }
-            });
-            Ok(DeleteObjectsOutput { deleted: Some(deleted.collect()), ..Default::default() })
+            let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+            for ObjectIdentifier { key, .. } in delete.objects {
+                if self.refuses(|left| &mut left.keys) {
+                    let [code, message] = ["SlowDown", "later"].map(|text| Some(text.to_owned()));
+                    errors.push(Error { code, key: Some(key), message, version_id: None });
+                } else {
+                    objects.remove(&key);
+                    deleted.push(DeletedObject { key: Some(key), ..Default::default() });
+                }
+            }
+            let (deleted, errors) = (Some(deleted), Some(errors));
+            Ok(DeleteObjectsOutput { deleted, errors, ..Default::default() })
         })
     }
 
@@ -130,6 +157,9 @@ impl S3 for Shelf {
         request: S3Request<ListObjectsV2Input>,
     ) -> S3Result<S3Response<ListObjectsV2Output>> {
         let ListObjectsV2Input { bucket, prefix, .. } = request.input;
+        if self.refuses(|left| &mut left.listings) {
+            return Err(s3_error!(SlowDown));
+        }
         let list = |objects: &mut BTreeMap<String, Bytes>| {
             let begins = |key: &str| prefix.as_ref().is_none_or(|prefix| key.starts_with(prefix));
             let listed =
@@ -158,6 +188,7 @@ impl S3 for Shelf {
 pub struct Service {
     pub address: SocketAddr,
     objects: Objects,
+    refusals: Arc<Mutex<Refusals>>,
 }
 
 impl Service {
@@ -166,7 +197,8 @@ impl Service {
         listener.set_nonblocking(true).expect("a socket");
         let address = listener.local_addr().expect("an address");
         let objects = Objects::default();
-        let mut builder = S3ServiceBuilder::new(Shelf(objects.clone()));
+        let refusals = Arc::<Mutex<Refusals>>::default();
+        let mut builder = S3ServiceBuilder::new(Shelf(objects.clone(), refusals.clone()));
         builder.set_auth(SimpleAuth::from_single(KEY_ID, SECRET));
         let service = builder.build().into_shared();
         std::thread::spawn(move || {
@@ -180,7 +212,12 @@ impl Service {
                 }
             });
         });
-        Service { address, objects }
+        Service { address, objects, refusals }
+    }
+
+    /// Replaces the refusals that are due.
+    pub fn refuse(&self, refusals: Refusals) {
+        *self.refusals.lock().expect("nobody panicked") = refusals;
     }
 
     /// A bucket there, such as [`BUCKET`].

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -13,13 +14,16 @@ use object_store::local::LocalFileSystem;
 use object_store::path::Path as Key;
 use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 
-use super::StoreError;
 use super::object::{Life, root};
 use super::s3::{self, Environment};
+use super::{Retries, StoreError};
 use crate::kafka::types::{BucketUrl, StorePlace};
 
 /// The zone name that is used in the bucket's location for brokers that have no zone.
 const NO_ZONE: &str = "no-zone";
+/// The pauses after which [`Bucket::clear`] tries again to delete the objects that remain.
+const CLEAR_PAUSES: [Duration; 3] =
+    [Duration::from_millis(100), Duration::from_millis(400), Duration::from_millis(1_600)];
 
 /// A client for one bucket.
 #[derive(Clone, Debug)]
@@ -34,28 +38,42 @@ impl Bucket {
     ///
     /// # Errors
     /// Fails if the folder cannot be created or the S3 configuration is invalid.
-    pub fn of_zone(place: &StorePlace, zone: Option<&str>) -> Result<Bucket, StoreError> {
+    pub fn of_zone(
+        place: &StorePlace,
+        zone: Option<&str>,
+        retries: Retries,
+    ) -> Result<Bucket, StoreError> {
         let zone = zone.unwrap_or(NO_ZONE);
         match place {
             StorePlace::Folder(folder) => Bucket::in_folder(&folder.join(zone)),
-            StorePlace::S3(url) => Bucket::at_service(Environment::from_env(), &url.of_zone(zone)),
+            StorePlace::S3(url) => {
+                Bucket::at_service(Environment::from_env(), &url.of_zone(zone), retries)
+            }
         }
     }
 
-    fn at_service(environment: Environment, url: &BucketUrl) -> Result<Bucket, StoreError> {
-        Ok(Bucket { store: s3::open(environment, url)?, folder: None })
+    fn at_service(
+        environment: Environment,
+        url: &BucketUrl,
+        retries: Retries,
+    ) -> Result<Bucket, StoreError> {
+        Ok(Bucket { store: s3::open(environment, url, retries)?, folder: None })
     }
 
     /// Checks that the bucket of `zone` is accessible, creating a missing folder.
     ///
     /// # Errors
     /// Says why the bucket cannot be used.
-    pub async fn check(place: &StorePlace, zone: Option<&str>) -> Result<(), StoreError> {
+    pub async fn check(
+        place: &StorePlace,
+        zone: Option<&str>,
+        retries: Retries,
+    ) -> Result<(), StoreError> {
         match place {
-            StorePlace::Folder(_) => Bucket::of_zone(place, zone).map(drop),
+            StorePlace::Folder(_) => Bucket::of_zone(place, zone, retries).map(drop),
             StorePlace::S3(url) => {
                 let url = url.of_zone(zone.unwrap_or(NO_ZONE));
-                s3::check(Environment::from_env(), &url).await
+                s3::check(Environment::from_env(), &url, retries).await
             }
         }
     }
@@ -133,7 +151,9 @@ impl Bucket {
             let within = key.as_ref().strip_prefix(listed.as_ref());
             within.is_some_and(|within| life.succeeds(&format!("{root}{within}")))
         };
-        self.delete_all(Some(&listed), is_left).await
+        let mut keys = self.keys(Some(&listed)).await?;
+        keys.retain(is_left);
+        self.delete_each(keys).await.map_err(failed)
     }
 
     /// Deletes all objects.
@@ -141,19 +161,25 @@ impl Bucket {
     /// # Errors
     /// The store fails.
     pub async fn clear(&self) -> Result<(), StoreError> {
-        self.delete_all(None, |_| true).await
+        let mut pauses = CLEAR_PAUSES.into_iter();
+        loop {
+            // S3 may answer a bulk deletion with status 200 and an error such as SlowDown for some
+            // of its keys. The client does not repeat such a request.
+            match (self.delete_each(self.keys(None).await?).await, pauses.next()) {
+                (Err(Error::Generic { .. }), Some(pause)) => tokio::time::sleep(pause).await,
+                (deleted, _) => return deleted.map_err(failed),
+            }
+        }
     }
 
-    async fn delete_all(
-        &self,
-        below: Option<&Key>,
-        is_meant: impl Fn(&Key) -> bool,
-    ) -> Result<(), StoreError> {
-        let listed = self.store.list(below).map_ok(|found| found.location);
-        let mut keys: Vec<Key> = listed.try_collect().await.map_err(failed)?;
-        keys.retain(is_meant);
+    async fn keys(&self, below: Option<&Key>) -> Result<Vec<Key>, StoreError> {
+        self.store.list(below).map_ok(|found| found.location).try_collect().await.map_err(failed)
+    }
+
+    /// Tries to delete all of `keys`, even after a failure, and returns the first error.
+    async fn delete_each(&self, keys: Vec<Key>) -> Result<(), Error> {
         let deleted = self.store.delete_stream(stream::iter(keys.into_iter().map(Ok)).boxed());
-        deleted.try_for_each(async |_| Ok(())).await.map_err(failed)
+        deleted.fold(Ok(()), async |outcome, key| outcome.and(key.map(drop))).await
     }
 }
 
@@ -311,9 +337,35 @@ mod tests {
         let environment =
             Environment::new().with_access_key_id(KEY_ID).with_secret_access_key(SECRET);
         let url = BucketUrl::read(&service.url(BUCKET)).expect("a good one").of_zone("a");
-        let bucket = Bucket::at_service(environment, &url).expect("a good environment");
+        let bucket =
+            Bucket::at_service(environment, &url, Retries::ByCaller).expect("a good environment");
         check(bucket.clone()).await;
         check_sweep(bucket).await;
         assert!(service.keys().is_empty());
+    }
+
+    #[cfg(feature = "s3")]
+    #[tokio::test]
+    async fn a_bucket_is_cleared_despite_slow_downs_and_a_lasting_refusal_is_reported() {
+        use crate::cluster::object_storage::s3_service::{
+            BUCKET, KEY_ID, Refusals, SECRET, Service,
+        };
+
+        let service = Service::start();
+        let environment =
+            Environment::new().with_access_key_id(KEY_ID).with_secret_access_key(SECRET);
+        let url = BucketUrl::read(&service.url(BUCKET)).expect("a good one").of_zone("a");
+        let bucket =
+            Bucket::at_service(environment, &url, Retries::ByClient).expect("a good environment");
+        for (refusals, left) in [
+            (Refusals { listings: 1, deletions: 1, keys: 1 }, 0),
+            (Refusals { keys: u32::MAX, ..Refusals::default() }, 2),
+        ] {
+            for key in ["a", "b"] {
+                bucket.put_new(key, &object(0)).await.expect("it is stored");
+            }
+            service.refuse(refusals);
+            assert_eq!((bucket.clear().await.is_ok(), service.keys().len()), (left == 0, left));
+        }
     }
 }

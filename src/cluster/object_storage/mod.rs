@@ -74,6 +74,15 @@ pub enum Answer {
     Swept(Result<(), StoreError>),
 }
 
+/// Who repeats a request to an S3 service that failed for a passing reason, such as 503 SlowDown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retries {
+    /// The caller does. A broker counts and times each attempt of the requests that are measured.
+    ByCaller,
+    /// The S3 client does, for several seconds.
+    ByClient,
+}
+
 /// Why a request to the store failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {

@@ -2,14 +2,15 @@
 
 use std::error::Error as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::client::{HttpError, HttpErrorKind};
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use rustls::crypto::ring;
 
-use super::StoreError;
+use super::{Retries, StoreError};
 use crate::kafka::types::BucketUrl;
 
 /// Credentials and endpoints from the `AWS_*` variables.
@@ -23,6 +24,18 @@ const ENDPOINTS: [AmazonS3ConfigKey; 2] =
 const ENDPOINT_WITH_SECRET: &str = "AWS_ENDPOINT_URL must have no name or password before the host: \
                                     set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 
+/// The schedule of [`Retries::ByClient`]. Its random pauses add up to about 6 s, which outlasts a
+/// burst of throttling, and is also how long it takes to report an unreachable service.
+const CLIENT_RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(200),
+        max_backoff: Duration::from_secs(4),
+        base: 2.0,
+    },
+    max_retries: 10,
+    retry_timeout: Duration::from_secs(20),
+};
+
 /// Creates a client for the bucket at `url`, without sending a request.
 ///
 /// # Errors
@@ -30,19 +43,26 @@ const ENDPOINT_WITH_SECRET: &str = "AWS_ENDPOINT_URL must have no name or passwo
 pub(super) fn open(
     environment: AmazonS3Builder,
     url: &BucketUrl,
+    retries: Retries,
 ) -> Result<Arc<dyn ObjectStore>, StoreError> {
-    Ok(Arc::new(PrefixStore::new(service(environment, url)?, url.prefix.as_str())))
+    Ok(Arc::new(PrefixStore::new(service(environment, url, retries)?, url.prefix.as_str())))
 }
 
-fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, StoreError> {
+fn service(
+    environment: AmazonS3Builder,
+    url: &BucketUrl,
+    retries: Retries,
+) -> Result<AmazonS3, StoreError> {
     #[expect(deprecated, reason = "the provider with more algorithms takes much longer to build")]
     let provider = ring::default_provider();
     // This fails if a TLS crypto provider is already installed, which is fine.
     let _ = provider.install_default();
-    // Disable the client's own retries, because callers retry and count the attempts.
-    let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+    let retry = match retries {
+        Retries::ByCaller => RetryConfig { max_retries: 0, ..RetryConfig::default() },
+        Retries::ByClient => CLIENT_RETRIES,
+    };
     let mut builder =
-        environment.with_bucket_name(&url.bucket).with_allow_http(true).with_retry(once);
+        environment.with_bucket_name(&url.bucket).with_allow_http(true).with_retry(retry);
     if let Some(endpoint) = &url.endpoint {
         // The URL's endpoint overrides the environment's.
         builder = builder.with_config(AmazonS3ConfigKey::S3Endpoint, endpoint);
@@ -61,13 +81,23 @@ fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, St
 ///
 /// # Errors
 /// Fails if there are no credentials, or the service is unreachable or refuses.
-pub(super) async fn check(environment: AmazonS3Builder, url: &BucketUrl) -> Result<(), StoreError> {
+pub(super) async fn check(
+    environment: AmazonS3Builder,
+    url: &BucketUrl,
+    retries: Retries,
+) -> Result<(), StoreError> {
     let failed = |why: String| StoreError::Failed(format!("{url}: {why}"));
-    let service = service(environment, url)?;
-    if service.credentials().get_credential().await.is_err() {
+    // Look for credentials only once, so that a user who has none is told without delay.
+    if service(environment.clone(), url, Retries::ByCaller)?
+        .credentials()
+        .get_credential()
+        .await
+        .is_err()
+    {
         let remedy = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
         return Err(failed(format!("there are no credentials: {remedy}")));
     }
+    let service = service(environment, url, retries)?;
     let listed = service.list_with_delimiter(Some(&url.prefix.as_str().into())).await;
     listed.map(drop).map_err(|error| failed(reason(&error)))
 }
@@ -93,7 +123,19 @@ pub(super) fn reason(error: &object_store::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::object_storage::s3_service::{BUCKET, KEY_ID, SECRET, Service};
+    use crate::cluster::object_storage::s3_service::{BUCKET, KEY_ID, Refusals, SECRET, Service};
+
+    #[tokio::test]
+    async fn a_check_outlasts_a_slow_down_only_if_the_client_retries() {
+        let service = Service::start();
+        let environment =
+            AmazonS3Builder::new().with_access_key_id(KEY_ID).with_secret_access_key(SECRET);
+        let url = BucketUrl::read(&service.url(BUCKET)).expect("a good one").of_zone("a");
+        for (retries, passes) in [(Retries::ByCaller, false), (Retries::ByClient, true)] {
+            service.refuse(Refusals { listings: 1, ..Refusals::default() });
+            assert_eq!(check(environment.clone(), &url, retries).await.is_ok(), passes);
+        }
+    }
 
     #[tokio::test]
     async fn what_is_missing_is_said_in_a_line() {
@@ -129,7 +171,7 @@ mod tests {
             ),
         ] {
             let url = BucketUrl::read(&url).expect("a good one").of_zone("a");
-            let checked = check(environment, &url).await;
+            let checked = check(environment, &url, Retries::ByCaller).await;
             let expected = expected.map(|why| StoreError::Failed(format!("{url}: {why}")));
             assert_eq!(checked.err(), expected);
         }

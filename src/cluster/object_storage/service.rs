@@ -14,7 +14,7 @@ use super::bucket::Bucket;
 use super::faults::BucketFaults;
 use super::profile::Latency;
 use super::tier::TIER;
-use super::{Answer, Request, StoreError};
+use super::{Answer, Request, Retries, StoreError};
 use crate::kafka::types::{Purpose, StorePlace, StoreProfile};
 use crate::runtime::measure::delay::{self, OTHER_BUCKETS};
 use crate::runtime::measure::threads;
@@ -231,7 +231,7 @@ impl Store {
             (StorePlace::Folder(folder), Some(zone)) if !folder.join(zone).is_dir() => {
                 Err(StoreError::Failed(format!("{}: no such folder", folder.join(zone).display())))
             }
-            (place, _) => Bucket::check(place, zone).await,
+            (place, _) => Bucket::check(place, zone, Retries::ByCaller).await,
         }
     }
 
@@ -246,7 +246,7 @@ impl Store {
         if let Some(bucket) = open.get(&name) {
             return Ok(bucket.clone());
         }
-        let bucket = Bucket::of_zone(&self.buckets.place, zone)?;
+        let bucket = Bucket::of_zone(&self.buckets.place, zone, Retries::ByCaller)?;
         open.insert(name, bucket.clone());
         Ok(bucket)
     }

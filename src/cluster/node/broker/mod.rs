@@ -43,6 +43,7 @@ use super::logging::warn;
 use crate::cluster::log_manager::{self, OpenReplicas};
 use crate::cluster::node::clean_shutdown::{self, LastStop, LastStopError};
 use crate::cluster::node::data_directory::{self, DataDirectoryError, Owner};
+use crate::cluster::object_storage::Retries;
 use crate::cluster::object_storage::bucket::Bucket;
 use crate::cluster::object_storage::service::{Buckets, Service, wait_for};
 use crate::cluster::shard::{ControllerLink, Host, HostError, Message, ShardId, registration};
@@ -255,7 +256,7 @@ fn open_storage(
 fn check_bucket(buckets: &Buckets) -> io::Result<()> {
     let (place, zone) = (buckets.place.clone(), buckets.zone.clone());
     let check = move || {
-        if let Err(error) = wait_for(Bucket::check(&place, zone.as_deref())) {
+        if let Err(error) = wait_for(Bucket::check(&place, zone.as_deref(), Retries::ByClient)) {
             warn(format_args!("remote_wal.buckets: {error}"));
         }
     };

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::cluster::object_storage::StoreError;
 use crate::cluster::object_storage::bucket::Bucket;
 use crate::cluster::object_storage::service::wait_for;
 use crate::cluster::object_storage::tier::TIER;
+use crate::cluster::object_storage::{Retries, StoreError};
 use crate::config::workload::Workload;
 use crate::kafka::types::{BrokerId, BucketUrl, Republish, StorePlace};
 
@@ -36,7 +36,9 @@ impl RunObjects {
         let zones = ids.map(|id| cluster.zones.of(id).map(str::to_owned)).chain(tier);
         let zones: BTreeSet<_> = zones.collect();
         let place = StorePlace::S3(url.clone());
-        zones.iter().try_for_each(|zone| wait_for(Bucket::check(&place, zone.as_deref())))?;
+        zones.iter().try_for_each(|zone| {
+            wait_for(Bucket::check(&place, zone.as_deref(), Retries::ByClient))
+        })?;
         Ok(Some(RunObjects { url: url.of_run(folder), zones }))
     }
 }
@@ -46,7 +48,8 @@ impl RunObjects {
     pub(crate) fn clear(&mut self) -> Vec<String> {
         let clear = |zone: Option<String>| {
             let cleared = async {
-                Bucket::of_zone(&StorePlace::S3(self.url.clone()), zone.as_deref())?.clear().await
+                let place = StorePlace::S3(self.url.clone());
+                Bucket::of_zone(&place, zone.as_deref(), Retries::ByClient)?.clear().await
             };
             let error = wait_for(cleared).err()?;
             let zone = zone.map(|zone| format!(" (zone {zone})")).unwrap_or_default();
