@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use ipnet::IpNet;
 
 use crate::config::units;
 use crate::harness::deployment::child::keep::{Keeper, SILENCE_MAX};
@@ -33,6 +34,9 @@ pub struct KeepArguments {
     /// number of brokers there, and the shards of each
     #[arg(long, value_names = ["RANK", "BROKERS", "SHARDS"])]
     pin: Vec<u16>,
+    /// Make the node accept connections only from these networks
+    #[arg(long, value_name = "IP/BITS")]
+    allow_from: Vec<IpNet>,
 }
 
 /// Runs `ackmark keep`.
@@ -43,6 +47,7 @@ pub fn run(arguments: &KeepArguments) -> Result<Exit, Failure> {
         name: arguments.name.clone(),
         run: arguments.run.clone(),
         folder: arguments.folder.clone(),
+        allow_from: arguments.allow_from.clone(),
         silence_max: arguments.silence.unwrap_or(SILENCE_MAX),
     };
     let confined = match arguments.pin[..] {

@@ -4,10 +4,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use ipnet::IpNet;
 
 use crate::cluster::node;
 use crate::config::node::{BrokerConfig, ControllerConfig};
 use crate::kafka::types::StorePlace;
+use crate::runtime::engine::peers;
 
 use super::directories::check_setting;
 use super::exit::{Exit, Failure};
@@ -24,6 +26,8 @@ pub struct NodeArguments {
     stop_with_stdin: bool,
     #[command(flatten)]
     link_delays: LinkDelays,
+    #[command(flatten)]
+    peers: AllowedPeers,
 }
 
 /// Run a broker until SIGTERM; prints {"listening":"ip:port"} once it accepts connections
@@ -37,6 +41,24 @@ pub struct BrokerArguments {
     stop_with_stdin: bool,
     #[command(flatten)]
     link_delays: LinkDelays,
+    #[command(flatten)]
+    peers: AllowedPeers,
+}
+
+// The hidden flag with which a run with `--hosts` names its machines to a node.
+#[derive(Debug, Args)]
+struct AllowedPeers {
+    /// Accept connections only from these networks
+    #[arg(long, hide = true, value_name = "IP/BITS")]
+    allow_from: Vec<IpNet>,
+}
+
+impl AllowedPeers {
+    fn install(&self) {
+        if !self.allow_from.is_empty() {
+            peers::allow_only(self.allow_from.clone());
+        }
+    }
 }
 
 /// Runs `ackmark controller`.
@@ -44,6 +66,7 @@ pub fn run_controller(arguments: &NodeArguments) -> Result<Exit, Failure> {
     let config =
         ControllerConfig::from_file(&arguments.config).map_err(|error| Failure::usage(&error))?;
     check_setting(&format!("{}: data_dir", arguments.config.display()), Some(&config.data_dir))?;
+    arguments.peers.install();
     let _links = arguments.link_delays.install();
     node::controller::run(config, arguments.stop_with_stdin)
         .map_err(|error| Failure::failed(&error))?;
@@ -63,6 +86,7 @@ pub fn run_broker(arguments: &BrokerArguments) -> Result<Exit, Failure> {
     if let Some(StorePlace::Folder(folder)) = &config.buckets {
         check_setting(&format!("{file}: remote_wal.buckets"), Some(folder))?;
     }
+    arguments.peers.install();
     let _links = arguments.link_delays.install();
     node::broker::run(config, arguments.stop_with_stdin)
         .map_err(|error| Failure::failed(&error))?;

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use ipnet::IpNet;
 use serde::Deserialize;
 use toml::Spanned;
 
@@ -29,6 +30,8 @@ pub struct HostFile {
     pub ssh_config: Option<PathBuf>,
     /// The rack of the machine that runs the load generator.
     pub driver_rack: String,
+    /// The networks that the nodes serve in addition to the run's own machines.
+    pub allow_from: Vec<IpNet>,
     /// The hosts, of which there is at least one. Brokers are assigned to them round-robin, and so
     /// are controllers.
     pub hosts: Vec<Host>,
@@ -39,6 +42,7 @@ pub struct HostFile {
 struct RawFile {
     ssh_config: Field,
     driver_rack: Field,
+    allow_from: Field,
     #[serde(default)]
     host: Vec<Spanned<Raw<HostTable>>>,
 }
@@ -88,6 +92,7 @@ impl HostFile {
             return Err(source.absent("host", "at least one table [[host]] is needed"));
         }
         Ok(HostFile {
+            allow_from: source.or("allow_from", &raw.allow_from, Vec::new(), networks)?,
             ssh_config: source.or("ssh_config", &raw.ssh_config, None, beside)?,
             driver_rack: source.or(
                 "driver_rack",
@@ -143,6 +148,15 @@ fn address(value: &Scalar) -> Result<IpAddr, String> {
     })
 }
 
+fn networks(value: &Scalar) -> Result<Vec<IpNet>, String> {
+    let network = |text: &str| text.parse().or_else(|_| text.parse::<IpAddr>().map(IpNet::from));
+    let text = units::text(value)?;
+    let networks = text.split_terminator(',').map(str::trim).map(network);
+    networks
+        .collect::<Result<_, _>>()
+        .map_err(|_| "must list IP addresses or networks, such as \"192.0.2.0/24\"".to_owned())
+}
+
 fn named(value: &Scalar) -> Result<String, String> {
     let text = units::text(value)?;
     if text.is_empty() { Err("must be a name".to_owned()) } else { Ok(text) }
@@ -178,6 +192,22 @@ mod tests {
         });
         assert_eq!(one.home_zone(), Some("driver"));
         assert_eq!([one.controllers_zone(), three.controllers_zone()], [Some("192.0.2.1"), None]);
+    }
+
+    #[test]
+    fn further_clients_are_addresses_or_networks() {
+        let allowed = |list| {
+            read(&format!("allow_from = {list}\n[[host]]\nssh = 'a'\naddress = '192.0.2.1'"))
+        };
+        let file = allowed("['192.0.2.7', '2001:db8::/32']").expect("a good file");
+        assert_eq!(
+            file.allow_from,
+            ["192.0.2.7/32", "2001:db8::/32"].map(|text| text.parse().unwrap())
+        );
+        assert!(allowed("['node-1']").unwrap_err().contains("must list IP addresses or networks"));
+        for (list, count) in [("[]", 0), ("['192.0.2.7']", 1)] {
+            assert_eq!(allowed(list).expect("a good file").allow_from.len(), count);
+        }
     }
 
     #[test]

@@ -4,7 +4,8 @@
 //! Needs root, `sshd` and `ip`; without them it says that it was skipped.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::thread;
@@ -399,6 +400,52 @@ fn a_host_behind_nat_serves_and_a_remote_disk_is_replaced() {
     let events = format!("{:?}", repeat.events);
     assert!(events.contains("its disk replaced by an empty one"), "{events}");
     assert_eq!(repeat.check.as_ref().map(|it| (it.lost, it.acknowledged > 0)), Some((0, true)));
+}
+
+/// Returns whether the node at `address` answers an ApiVersions request from the IP address
+/// `source`, or `None` if nothing listens there.
+fn answers(address: SocketAddr, source: [u8; 4]) -> Option<bool> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().unwrap();
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind((source, 0).into()).unwrap();
+    let mut stream: TcpStream = runtime.block_on(socket.connect(address)).ok()?.into_std().unwrap();
+    stream.set_nonblocking(false).unwrap();
+    let (correlation_id, mut response) = ([0, 0, 0, 7], [0; 8]);
+    let request = [&[0, 0, 0, 10, 0, 18, 0, 0], &correlation_id[..], &[0, 0]].concat();
+    let exchanged = stream.write_all(&request).and_then(|()| stream.read_exact(&mut response));
+    Some(exchanged.is_ok() && response[4..] == correlation_id)
+}
+
+/// The host is this machine, which a stand-in for ssh reaches.
+#[test]
+fn nodes_serve_only_the_run_s_machines_and_those_that_the_host_file_adds() {
+    let [host, added, stranger] = [131, 132, 133].map(|last| [127, 0, 0, last]);
+    let root = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let at = |name: &str| root.path().join(name);
+    let ssh = "printf '#!/bin/sh\\nfor last; do :; done; exec sh -c \"$last\"' >ssh; chmod +x ssh";
+    assert!(run(Command::new("sh").args(["-c", ssh]).current_dir(&root)).status.success());
+    let hosts = format!(
+        "allow_from = ['127.0.0.132']\n[[host]]\nssh = 'a'\naddress = '127.0.0.131'\ndata = {:?}\n",
+        at("data")
+    );
+    fs::create_dir(at("data")).unwrap();
+    fs::write(at("hosts.toml"), hosts).unwrap();
+    fs::write(at("t.toml"), workload("60s", "")).unwrap();
+    let path = format!("{}:{}", root.path().display(), std::env::var("PATH").unwrap());
+    for engine in ["epoll"].into_iter().chain(cfg!(feature = "glommio").then_some("glommio")) {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+        command.args(["run", "t.toml", "--hosts", "hosts.toml", "--engine", engine]);
+        command.env("PATH", &path).current_dir(&root).stdout(Stdio::null());
+        let mut driver = command.spawn().unwrap();
+        let served = [19_092, 19_192].map(|port| {
+            let node = SocketAddr::from((host, port));
+            crate::client::wait_for("a node", || answers(node, added).filter(|answers| *answers));
+            [host, stranger].map(|source| answers(node, source))
+        });
+        kill_process(Pid::from_child(&driver), Signal::INT).unwrap();
+        assert_eq!(driver.wait().unwrap().code(), Some(130));
+        assert_eq!(served, [[Some(true), Some(false)]; 2], "{engine}");
+    }
 }
 
 #[test]

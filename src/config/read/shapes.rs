@@ -8,7 +8,7 @@ use crate::config::keys::hosts::Host;
 /// The names of arrays of tables. A single `[fault]` is read as `[[fault]]`.
 const REPEATED_TABLES: [&str; 3] = ["fault", "group_event", "host"];
 /// The keys that hold comma-separated text. A list of strings is read as such text.
-const COMMA_SEPARATED: [&str; 3] = ["zones", "controllers", "voters"];
+const COMMA_SEPARATED: [&str; 4] = ["zones", "controllers", "voters", "allow_from"];
 
 pub(super) fn normalise(table: &mut DeTable<'_>) {
     for (key, value) in table.iter_mut() {

@@ -15,6 +15,7 @@ pub mod framing;
 pub mod glommio;
 pub mod helper;
 mod helper_pool;
+pub(crate) mod peers;
 mod reactor;
 mod socket;
 pub(crate) mod stepped;

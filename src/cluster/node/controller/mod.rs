@@ -55,6 +55,7 @@ use super::data_directory::{self, DataDirectoryError, Owner};
 use super::{announce, logging};
 use crate::config::node::ControllerConfig;
 use crate::kafka::types::Offset;
+use crate::runtime::engine::peers;
 use crate::runtime::measure::exporter;
 
 /// The capacity of the state machine's request queue. Each connection has at most one request in
@@ -225,6 +226,7 @@ async fn bind(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Controll
 async fn accept(listener: TcpListener, service: Rc<Service>) {
     loop {
         match listener.accept().await {
+            Ok((_, peer)) if !peers::is_allowed(|| Ok(peer)) => {}
             Ok((stream, _)) => {
                 let service = service.clone();
                 tokio::task::spawn_local(async move {

@@ -25,6 +25,7 @@ use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
 use crate::kafka::protocol::metadata::{ClusterMetadata, Lineage, MetadataMark};
 use crate::kafka::types::BrokerId;
 use crate::kafka::wire::{self, Listener, Request};
+use crate::runtime::engine::peers;
 use crate::runtime::measure::clock;
 
 const MANUAL: &str = "see docs/reference/operations.md, Restoring the controllers";
@@ -128,10 +129,13 @@ impl<'a> Rebuild<'a> {
             Some(read) = reads.join_next() => return read.ok()?,
             () = tokio::time::sleep(CHECK_INTERVAL) => return None,
         };
-        let Ok((mut stream, _)) = accepted else {
+        let Ok((mut stream, peer)) = accepted else {
             tokio::time::sleep(ACCEPT_BACKOFF).await;
             return None;
         };
+        if !peers::is_allowed(|| Ok(peer)) {
+            return None;
+        }
         let bytes_max = self.config.request_bytes_max;
         reads.spawn_local(async move {
             read_frame(&mut stream, &mut BytesMut::new(), bytes_max).await.ok()?

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
 
+use ipnet::IpNet;
 use rustix::io::Errno;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
@@ -120,6 +121,8 @@ pub struct Keeper {
     pub run: PathBuf,
     /// The folder for the node's files, relative to the [`NODES`] folder.
     pub folder: PathBuf,
+    /// The networks from which the node accepts connections, or none if it accepts all.
+    pub allow_from: Vec<IpNet>,
     /// The heartbeat timeout: [`SILENCE_MAX`], except in tests.
     pub silence_max: Duration,
 }
@@ -179,6 +182,7 @@ impl Keeper {
     fn start(&self, config: &Path, pipes_output: bool) -> io::Result<Process> {
         let mut command = Command::new(&self.executable);
         command.arg(&self.role).arg("--config").arg(config).arg("--stop-with-stdin");
+        command.args(self.allow_from.iter().map(|network| format!("--allow-from={network}")));
         command.stdin(Stdio::piped()).process_group(0);
         command.stdout(if pipes_output { Stdio::piped() } else { Stdio::inherit() });
         end_with_parent(&mut command, libc::SIGKILL);

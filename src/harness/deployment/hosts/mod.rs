@@ -10,7 +10,7 @@ mod reach;
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,6 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use std::{fmt, fs, thread};
 
+use ipnet::IpNet;
 use serde::de::DeserializeOwned;
 
 use self::login::{Login, quoted};
@@ -78,6 +79,8 @@ struct Ports {
     reserved: Vec<Weak<u16>>,
     /// The addresses that passed the reachability check.
     reached: BTreeSet<SocketAddr>,
+    /// The networks from which the nodes accept connections.
+    allowed: BTreeSet<IpNet>,
 }
 
 /// One host of a run.
@@ -120,7 +123,12 @@ impl Hosts {
     /// other hosts.
     pub fn prepare(file: &HostFile, executable: &Path, run_id: &str) -> Result<Hosts, HostError> {
         let folder = format!("ackmark-run-{run_id}");
-        let mut shared = Shared { folder, machines: Vec::new(), ports: Mutex::default() };
+        // Behind NAT, a broker reaches the controller on its own host through loopback.
+        let loopback = [IpAddr::from(Ipv4Addr::LOCALHOST), Ipv6Addr::LOCALHOST.into()];
+        let own = file.hosts.iter().map(|host| host.address.to_canonical()).chain(loopback);
+        let allowed = own.map(IpNet::from).chain(file.allow_from.iter().copied()).collect();
+        let ports = Mutex::new(Ports { allowed, ..Ports::default() });
+        let mut shared = Shared { folder, machines: Vec::new(), ports };
         let mut pending = Vec::new();
         for host in &file.hosts {
             let login = Login::new(host, file.ssh_config.as_deref(), &shared.folder);
@@ -261,6 +269,9 @@ impl Hosts {
         );
         if let Some(slot) = slot.filter(|_| plan.settings.pin) {
             command += &format!(" --pin {} {} {}", slot.rank, slot.brokers, plan.variant.shards);
+        }
+        for network in &self.shared.ports().allowed {
+            command += &format!(" --allow-from={network}");
         }
         login.launch(name, &command, file, log)
     }

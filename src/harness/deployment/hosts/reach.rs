@@ -1,7 +1,10 @@
 //! Checks, before a cluster is started, that the load generator and every node can reach every
 //! other node. During the check, each host's agent listens on the ports of that host's nodes.
+//!
+//! The check also learns the source address of each of these connections, which NAT or a second
+//! interface can make differ from a machine's known address. The nodes then accept those sources.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::Ordering;
 
 use super::{HostError, Hosts};
@@ -58,11 +61,12 @@ impl Hosts {
 
     fn connect(&self, nodes: &[Node]) -> Result<(), HostError> {
         for to in nodes {
-            if let Some(why) = agent::connect(to.address, &to.greeting) {
+            let source = agent::connect(to.address, &to.greeting).map_err(|why| {
                 let host = &self.machines()[to.slot.host].host().ssh;
                 let doing = format!("be reached from the load generator's machine as {to}");
-                return Err(HostError::new(host, &doing, self.advice(to, &why)));
-            }
+                HostError::new(host, &doing, self.advice(to, &why))
+            })?;
+            self.allow(source);
         }
         for (index, machine) in self.machines().iter().enumerate() {
             for to in nodes {
@@ -73,17 +77,30 @@ impl Hosts {
                         && from.address != to.address
                         && (to.slot.host != index || to.slot.is_broker == from.slot.is_broker)
                 };
-                let Some(from) = nodes.iter().find(needs_it) else { continue };
+                let from = nodes.iter().find(needs_it);
+                // A host without nodes still measures its round trips to the brokers.
+                if from.is_none() && (to.slot.host == index || !to.slot.is_broker) {
+                    continue;
+                }
                 let request =
                     HostRequest::Connect { address: to.address, greeting: to.greeting.clone() };
-                if let Some(why) = machine.remote.send(&request).wait::<Option<String>>()? {
-                    let host = &self.machines()[to.slot.host].host().ssh;
-                    let doing = format!("connect {} to {to} on host {host}", from.slot.name);
-                    return Err(HostError::new(&machine.host().ssh, &doing, self.advice(to, &why)));
+                match (machine.remote.send(&request).wait::<Result<IpAddr, String>>()?, from) {
+                    (Ok(source), _) => self.allow(source),
+                    (Err(_), None) => {}
+                    (Err(why), Some(from)) => {
+                        let host = &self.machines()[to.slot.host].host().ssh;
+                        let doing = format!("connect {} to {to} on host {host}", from.slot.name);
+                        let advice = self.advice(to, &why);
+                        return Err(HostError::new(&machine.host().ssh, &doing, advice));
+                    }
                 }
             }
         }
         Ok(())
+    }
+
+    fn allow(&self, source: IpAddr) {
+        self.shared.ports().allowed.insert(source.into());
     }
 
     fn advice(&self, to: &Node, why: &str) -> String {

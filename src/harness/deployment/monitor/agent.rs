@@ -2,7 +2,7 @@
 //! there, apart from running nodes.
 
 use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -29,6 +29,8 @@ use crate::runtime::measure::threads::Periodic;
 /// The timeout of a reachability check. It allows for two lost SYNs, which Linux retransmits after
 /// 1 s and 3 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
+/// The length of the longest text form of an IP address.
+const ADDRESS_BYTES_MAX: u64 = 45;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(2);
 
 /// A request to a host's agent. A `folder` field is an index into the host's data directories. A
@@ -52,8 +54,9 @@ pub(crate) enum HostRequest {
     OtherWork {
         planned: Duration,
     },
-    /// Listens at `address` and sends `greeting` on each connection. Responds with true if the
-    /// address is on none of the host's interfaces, as behind NAT.
+    /// Listens at `address` and sends `greeting` on each connection, followed by the peer's IP
+    /// address. Responds with true if `address` is on none of the host's interfaces, as behind
+    /// NAT.
     Listen {
         address: SocketAddr,
         greeting: String,
@@ -296,9 +299,10 @@ impl Agent {
         let listener = TcpListener::bind(bound)?;
         listener.set_nonblocking(true)?;
         self.listeners.add("reachability", ACCEPT_PAUSE, move |_| {
-            for (mut stream, _) in iter::from_fn(|| listener.accept().ok()) {
+            for (mut stream, peer) in iter::from_fn(|| listener.accept().ok()) {
                 // Ignore a failed write, which the connecting side reports as a missing greeting.
-                let _ = stream.write_all(greeting.as_bytes());
+                let _ =
+                    stream.write_all(format!("{greeting}{}", peer.ip().to_canonical()).as_bytes());
             }
         })?;
         Ok(bound != address)
@@ -320,19 +324,16 @@ fn nodes_use(nodes: &[(String, u32)]) -> NodesUse {
     }
 }
 
-/// Connects to `address` and expects to receive `greeting`. Returns the reason for a failure, or
-/// `None` on success.
-pub(crate) fn connect(address: SocketAddr, greeting: &str) -> Option<String> {
-    let mut stream = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
-        Ok(stream) => stream,
-        Err(error) => return Some(error.to_string()),
-    };
-    let mut received = vec![0; greeting.len()];
-    let read = stream
+/// Connects to `address` and expects to receive `greeting`. Returns the IP address from which the
+/// listener saw the connection come, or the reason for a failure.
+pub(crate) fn connect(address: SocketAddr, greeting: &str) -> Result<IpAddr, String> {
+    let stream =
+        TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).map_err(|error| error.to_string())?;
+    let received = stream
         .set_read_timeout(Some(CONNECT_TIMEOUT))
-        .and_then(|()| stream.read_exact(&mut received));
-    (read.is_err() || received != greeting.as_bytes())
-        .then(|| "another machine or program accepts connections there".to_owned())
+        .and_then(|()| io::read_to_string(stream.take(greeting.len() as u64 + ADDRESS_BYTES_MAX)));
+    let source = received.ok().and_then(|text| text.strip_prefix(greeting)?.parse().ok());
+    source.ok_or_else(|| "another machine or program accepts connections there".to_owned())
 }
 
 #[cfg(test)]
@@ -347,10 +348,10 @@ mod tests {
         let address = reserve_addresses(Ipv4Addr::new(127, 0, 0, 102), 1).unwrap()[0];
         let mut agent = Agent::new(Vec::new());
         assert!(!agent.listen(address, "broker-1".to_owned()).unwrap());
-        assert_eq!(connect(address, "broker-1"), None);
-        assert!(connect(address, "broker-2").unwrap().starts_with("another machine"));
+        assert_eq!(connect(address, "broker-1"), Ok(Ipv4Addr::LOCALHOST.into()));
+        assert!(connect(address, "broker-2").unwrap_err().starts_with("another machine"));
         agent.handle(HostRequest::CloseListeners).unwrap();
-        assert!(connect(address, "broker-1").is_some());
+        assert!(connect(address, "broker-1").is_err());
     }
 
     #[test]

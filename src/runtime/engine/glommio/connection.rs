@@ -21,7 +21,7 @@ use futures_io::{AsyncBufRead, AsyncWrite};
 
 use super::super::framing::{FrameReader, SendQueue};
 use super::super::tls::{Session, Tls, TlsError};
-use super::super::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
+use super::super::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, peers, socket};
 use super::file::io_error;
 use super::shard::Shard;
 use crate::runtime::measure::clock;
@@ -345,6 +345,7 @@ pub(super) async fn accept(shard: Rc<Shard>, listener: OwnedFd) {
         let accepted = listener.accept().await.map_err(io_error);
         let accepted = accepted.and_then(|stream| own_socket(&stream).map(|own| (stream, own)));
         match accepted {
+            Ok((stream, _)) if !peers::is_allowed(|| stream.peer_addr().map_err(io_error)) => {}
             Ok((stream, socket)) => {
                 let connection = shard.add_connection(shard.limits.frame_bytes_max);
                 let event = Event::Accepted { connection: connection.id };

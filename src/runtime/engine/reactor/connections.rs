@@ -13,7 +13,7 @@ use crate::kafka::types::MonotonicTime;
 use crate::runtime::engine::framing::SendQueue;
 use crate::runtime::engine::framing::placing::{Frame, PlacingReader};
 use crate::runtime::engine::tls::{Session, TlsError};
-use crate::runtime::engine::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
+use crate::runtime::engine::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, peers, socket};
 use crate::runtime::measure::clock;
 
 /// The pause after an accept that failed for lack of descriptors or memory.
@@ -137,8 +137,10 @@ impl<B: Backend> Reactor<B> {
     ) {
         if result >= 0 {
             // SAFETY: a non-negative accept result is a new descriptor nobody else owns.
-            let socket = unsafe { OwnedFd::from_raw_fd(result) };
-            if let Some(socket) = super::listener::deal(listener, socket) {
+            let socket = unsafe { std::net::TcpStream::from_raw_fd(result) };
+            if peers::is_allowed(|| socket.peer_addr())
+                && let Some(socket) = super::listener::deal(listener, socket.into())
+            {
                 self.adopt(socket, now);
             }
         }
