@@ -3,16 +3,23 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
 
 use super::{Error, ErrorKind, Workload};
 use crate::analysis::results::schema::{RunResult, Warning};
 use crate::config::workload;
 use crate::harness::deployment::kafka::Jars;
 use crate::harness::runner::progress::Progress;
-use crate::harness::runner::run::{self, Settings};
+use crate::harness::runner::run::Settings;
 use crate::harness::runner::subject::{LaunchOptions, Subject};
+use crate::harness::runner::watched;
 use crate::kafka::types::SystemKind;
+
+/// The interval at which a run looks at the caller's stop flag.
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Runs workloads and surveys on a cluster that it starts on this machine.
 ///
@@ -98,10 +105,30 @@ impl Runner {
         let settings = Settings { workload, subject, run_id: uuid::Uuid::new_v4().to_string() };
         // The receiver is dropped at once, so progress updates are discarded.
         let (updates, _) = crossbeam::channel::unbounded();
-        let mut result = run::run(&settings, &self.stop, &mut Progress::new(updates, false))
+        let mut result = self
+            .with_own_stop(|stop| {
+                watched::run(&settings, stop, &mut Progress::new(updates, false))
+            })?
             .map_err(Error::wrap(ErrorKind::Run))?;
         result.warnings.push(Warning::background(origin));
         Ok(result)
+    }
+
+    /// Runs `work` with a stop flag that follows the caller's. A run sets its flag when it gives
+    /// way to another writer, which must not stop whatever else shares the caller's flag.
+    pub(super) fn with_own_stop<T>(&self, work: impl FnOnce(&AtomicBool) -> T) -> Result<T, Error> {
+        let stop = &AtomicBool::new(self.stop.load(Ordering::Relaxed));
+        thread::scope(|scope| {
+            let (_running, ended) = mpsc::channel::<()>();
+            let follow = move || {
+                while ended.recv_timeout(STOP_POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    stop.fetch_or(self.stop.load(Ordering::Relaxed), Ordering::Relaxed);
+                }
+            };
+            let follower = thread::Builder::new().spawn_scoped(scope, follow);
+            follower.map_err(Error::wrap(ErrorKind::Run))?;
+            Ok(work(stop))
+        })
     }
 
     /// Checks that the executable is ackmark, and returns the text of a warning that names the

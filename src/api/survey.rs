@@ -58,8 +58,9 @@ impl Runner {
             executable: self.executable.clone(),
             options: Options::default(),
         };
-        let outcome =
-            survey::run(&request, &self.stop, &|_| {}).map_err(Error::wrap(ErrorKind::Run))?;
+        let outcome = self
+            .with_own_stop(|stop| survey::run(&request, stop, &|_| {}))?
+            .map_err(Error::wrap(ErrorKind::Run))?;
         let (mut survey, error) = (outcome.survey, outcome.error.map(Error::wrap(ErrorKind::Run)));
         if survey.results.is_empty() {
             return Err(error.unwrap_or_else(|| match self.stop.load(Ordering::Relaxed) {

@@ -24,7 +24,8 @@ pub struct BenchFloorArguments {
 pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     super::signals::exit_without_scratch()?;
-    let bench = floor::run(&data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
+    let bench = super::signals::giving_way(&data, || floor::run(&data, arguments.pairs))?
+        .map_err(|error| Failure::usage(&error))?;
     super::print(&floor::render(&bench))?;
     super::sync_warnings::of_directory(&data);
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })

@@ -57,7 +57,8 @@ pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
         super::say(&format!("measuring appends and overwrites, for at most {longest}"));
     }
     let probe =
-        probe::probe(&directory, settings, &super::say).map_err(|error| Failure::usage(&error))?;
+        super::signals::giving_way(&directory, || probe::probe(&directory, settings, &super::say))?
+            .map_err(|error| Failure::usage(&error))?;
     let text = if arguments.json { format!("{:#}\n", probe.to_json()) } else { probe.to_text() };
     super::print(&text)?;
     Ok(Exit::Done)

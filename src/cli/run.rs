@@ -17,8 +17,9 @@ use crate::config::workload::input::Input;
 use crate::config::workload::shipped::{EVENTS, Shipped};
 use crate::harness::runner::ExpectedDuration;
 use crate::harness::runner::reason::with_sources;
-use crate::harness::runner::run::{self, RunError, Settings};
+use crate::harness::runner::run::{RunError, Settings};
 use crate::harness::runner::subject::{LaunchOptions, Subject};
+use crate::harness::runner::watched::{self, WatchedError};
 use crate::kafka::types::{Engine, SystemKind};
 
 use super::exit::{Exit, Failure};
@@ -228,9 +229,9 @@ fn measure(
         run_id: uuid::Uuid::new_v4().to_string(),
     };
     let started = SystemTime::now();
-    let outcome = run::run(&settings, stop, &mut live.progress());
+    let outcome = watched::run(&settings, stop, &mut live.progress());
     drop(live);
-    Ok((time::folder_name(started), outcome.map_err(failure)?))
+    Ok((time::folder_name(started), outcome.map_err(watched_failure)?))
 }
 
 /// Stores and prints `result`, and returns the exit status. If `out` cannot be written, the result
@@ -370,5 +371,13 @@ pub fn failure(error: RunError) -> Failure {
         | RunError::Rate(_)
         | RunError::Idle { .. }
         | RunError::Thread(_) => Failure::failed(&error),
+    }
+}
+
+/// Converts the error of a local run like [`failure`].
+pub(super) fn watched_failure(error: WatchedError) -> Failure {
+    match error {
+        WatchedError::Run(error) => failure(error),
+        WatchedError::Crowded(crowded) => Failure::failed(&crowded),
     }
 }

@@ -6,6 +6,7 @@
 
 use std::cell::OnceCell;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -15,13 +16,15 @@ use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 
 use crate::harness::live::terminal;
-use crate::harness::machine::scratch;
+use crate::harness::machine::{scratch, space_watch};
 use crate::runtime::measure::threads;
 
 use super::exit::Failure;
 
 /// The exit status after a signal: 128 plus SIGINT, as shells report it.
 const INTERRUPTED_STATUS: i32 = 130;
+/// The status of `Exit::Invalid`.
+const INVALID_STATUS: i32 = 3;
 /// Signals within this time of the first do not force an immediate exit. A closed terminal sends
 /// SIGHUP twice, from the shell and from the kernel, and systemd may follow SIGTERM with SIGHUP.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
@@ -59,11 +62,21 @@ pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<Ato
 /// Makes the first signal remove this process's scratch folders and exit. Commands that have no
 /// partial result to store use this instead of a stop flag.
 pub(super) fn exit_without_scratch() -> Result<(), Failure> {
-    on_each(&stopping_signals(), |_| {
-        scratch::remove_all_before_exit().iter().for_each(|failure| super::say(failure));
-        super::say("interrupted");
-        std::process::exit(INTERRUPTED_STATUS);
-    })
+    on_each(&stopping_signals(), |_| abandon("interrupted", INTERRUPTED_STATUS))
+}
+
+/// Runs `work`, but removes this process's scratch folders and exits if another program needs the
+/// free space of `directory`.
+pub(super) fn giving_way<T>(directory: &Path, work: impl FnOnce() -> T) -> Result<T, Failure> {
+    let give_way = |crowded| abandon(&format!("ackmark: {crowded}"), INVALID_STATUS);
+    space_watch::watching(&[directory.to_owned()], give_way, work)
+        .map_err(|error| Failure::failed(&error))
+}
+
+fn abandon(message: &str, status: i32) {
+    scratch::remove_all_before_exit().iter().for_each(|failure| super::say(failure));
+    super::say(message);
+    std::process::exit(status);
 }
 
 fn stopping_signals() -> Vec<i32> {

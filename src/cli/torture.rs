@@ -15,8 +15,9 @@ use crate::harness::faults::loop_disk;
 use crate::harness::faults::torture::Round;
 use crate::harness::runner::progress::Progress;
 use crate::harness::runner::reason::with_sources;
-use crate::harness::runner::run::{self, Settings};
+use crate::harness::runner::run::Settings;
 use crate::harness::runner::subject::{LaunchOptions, Subject};
+use crate::harness::runner::watched;
 use crate::kafka::types::LogLayout;
 
 use super::exit::{Exit, Failure};
@@ -153,7 +154,8 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
         };
         // Progress updates are discarded, because a round is reported only when it is over.
         let mut progress = Progress::new(unbounded().0, false);
-        let result = run::run(&settings, &stop, &mut progress).map_err(super::run::failure)?;
+        let result =
+            watched::run(&settings, &stop, &mut progress).map_err(super::run::watched_failure)?;
         super::print(&campaign.add_round(number, &result))?;
         let is_over = arguments.quick || Instant::now() >= until;
         if is_over || stop.load(Ordering::Relaxed) || campaign.is_broken() {

@@ -141,6 +141,45 @@ fn a_dry_run_refuses_a_small_or_read_only_volume_as_a_survey_does() {
 }
 
 #[test]
+fn a_run_gives_way_to_another_writer_but_may_use_a_volume_of_its_own() {
+    let root = temporary();
+    let on_volume = |script: &str| {
+        let script = format!("mount -t tmpfs -o size=1G none data || exit 99; {script}");
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--mount", "sh", "-c", &script, ACKMARK]).current_dir(&root).output()
+    };
+    if !on_volume("true").is_ok_and(|output| output.status.success()) {
+        eprintln!("SKIPPED: cannot mount a volume");
+        return;
+    }
+    let workload = "name = 't'\n[cluster]\nsegment_bytes = '2MiB'\n[load]\nwarmup = '0s'\n\
+                    duration = '2s'\nrepeats = 1\n[matrix]\nacks = ['all']\n\
+                    durability = ['page-cache']\nrate = ['100/s']\n";
+    fs::write(root.path().join("t.toml"), workload).unwrap();
+    let run = "run t.toml --no-floors --data data";
+    let long_run = format!("{run} --set load.duration=60s");
+    // As soon as the first broker has its folder, 600 MB appear in or beside that of the command.
+    for (command, folder, gives_way) in [
+        (run, "data/ackmark-run-*", false),
+        (&long_run, "data", true),
+        ("survey data --budget 1m", "data", true),
+        ("isr-cost data --only short-outages", "data", true),
+    ] {
+        let script = format!(
+            r#""$0" {command} & until ls -d data/ackmark-run-*/*/broker-1 >/dev/null 2>&1; do
+                 kill -0 $! || exit 98; sleep 0.02; done
+               fallocate -l 600M "$(echo {folder})/filler"; wait $!; status=$?
+               rm -f data/filler; test -z "$(ls -A data)" || exit 97; exit $status"#
+        );
+        let output = on_volume(&script).unwrap();
+        let status = if gives_way { 3 } else { 0 };
+        assert_eq!(output.status.code(), Some(status), "{command}: {output:?}");
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert_eq!(said.contains("stopped to leave the free space of data"), gives_way, "{said}");
+    }
+}
+
+#[test]
 fn everyday_spellings_are_accepted_and_an_invisible_one_is_named() {
     let root = temporary();
     for (name, text) in [

@@ -225,8 +225,9 @@ pub(super) fn failure(error: SurveyError) -> Failure {
         | SurveyError::Unfit(_)
         | SurveyError::ProbeWear(_)
         | SurveyError::Wear(..) => Failure::usage(&error),
-        SurveyError::Node(_) | SurveyError::Probe(_) | SurveyError::Delete(..) => {
-            Failure::failed(&error)
-        }
+        SurveyError::Crowded(_)
+        | SurveyError::Node(_)
+        | SurveyError::Probe(_)
+        | SurveyError::Delete(..) => Failure::failed(&error),
     }
 }

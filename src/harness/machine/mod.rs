@@ -24,6 +24,7 @@ pub(crate) mod other_work;
 pub(crate) mod owned_folder;
 pub(crate) mod probes;
 pub(crate) mod samplers;
+pub(crate) mod space_watch;
 mod system_calls;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::fs::{AtFlags, CWD, StatxAttributes, StatxFlags, statx};
 
@@ -24,6 +25,20 @@ const MARKER: &str = ".ackmark-owner";
 /// an inode number and a boot id.
 const MARKER_BYTES_MAX: u64 = 1024;
 
+/// The paths of this process's [`OwnedFolder`]s.
+static OWNED: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+
+fn owned() -> MutexGuard<'static, Vec<PathBuf>> {
+    OWNED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the folders that this process owns, except those inside another of them.
+pub(super) fn outermost() -> Vec<PathBuf> {
+    let all = owned();
+    let is_inner = |path: &Path| all.iter().any(|outer| outer != path && path.starts_with(outer));
+    all.iter().filter(|path| !is_inner(path)).cloned().collect()
+}
+
 /// A folder that other runs leave alone while this value lives.
 #[derive(Debug)]
 pub(crate) struct OwnedFolder {
@@ -36,6 +51,7 @@ pub(crate) struct OwnedFolder {
 impl OwnedFolder {
     pub(crate) fn create(path: PathBuf) -> io::Result<OwnedFolder> {
         log_dirs::create_outside(&path)?;
+        owned().push(path.clone());
         Ok(OwnedFolder { marker: mark(&path).ok(), path })
     }
 
@@ -47,6 +63,7 @@ impl OwnedFolder {
     pub(crate) fn release(&mut self) {
         // After a failure the marker remains, so the next run tries again and reports it.
         let _ = remove(&self.path, self.marker.take());
+        owned().retain(|path| *path != self.path);
     }
 }
 
@@ -149,13 +166,15 @@ fn is_mount_point(path: &Path) -> bool {
     status.is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-fn bytes_below(folder: &Path) -> u64 {
+/// Returns the disk space that the contents of `folder` occupy, in bytes.
+pub(super) fn bytes_below(folder: &Path) -> u64 {
     if is_mount_point(folder) {
         return 0;
     }
     let of_entry = |entry: fs::DirEntry| {
         let metadata = entry.metadata().ok()?;
-        Some(if metadata.is_dir() { bytes_below(&entry.path()) } else { 512 * metadata.blocks() })
+        let below = if metadata.is_dir() { bytes_below(&entry.path()) } else { 0 };
+        Some(512 * metadata.blocks() + below)
     };
     fs::read_dir(folder).into_iter().flatten().flatten().filter_map(of_entry).sum()
 }

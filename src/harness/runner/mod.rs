@@ -14,7 +14,7 @@
 //! 7. `result` collects the measurements and builds the result.
 //!
 //! `session` takes the same steps one repeat at a time, for the commands in `crate::studies::shared`.
-//! [`progress`] feeds the live view.
+//! [`progress`] feeds the live view, and `watched` ends a run whose disk space others need.
 
 mod audit;
 mod deploy;
@@ -27,6 +27,7 @@ pub mod reason;
 mod result;
 pub mod run;
 pub(crate) mod session;
+pub(crate) mod watched;
 
 pub use audit::replica_log;
 pub(crate) use deploy::remote;

@@ -21,6 +21,7 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::machine::samplers::monitor::Directory;
 use crate::harness::machine::scratch::Scratch;
+use crate::harness::machine::space_watch;
 use crate::harness::machine::{UringUnavailable, uring_available};
 use crate::harness::machine::{aftermath, direct_io, drop_cached, owned_folder, write_back};
 use crate::harness::runner::interference::Interference;
@@ -91,6 +92,24 @@ impl RealMachine {
             launch,
             started,
             meter: OnceCell::new(),
+        }
+    }
+
+    /// Runs `study`, and stops it through `interrupt` if another program needs the free space of a
+    /// local directory. Returns the study's outcome and the error that says so.
+    pub(crate) fn giving_way<T>(
+        &self,
+        interrupt: &AtomicBool,
+        study: impl FnOnce() -> Result<T>,
+    ) -> Result<(T, Option<SurveyError>)> {
+        let local = self.paths.iter().map(|scratch| scratch.parent().unwrap_or(scratch).to_owned());
+        let directories: Vec<_> =
+            local.chain(self.journal_directory.clone()).filter(|_| self.hosts.is_none()).collect();
+        let (outcome, crowded) =
+            space_watch::stopping(&directories, interrupt, study).map_err(RunError::Thread)?;
+        match (outcome, crowded.map(SurveyError::Crowded)) {
+            (Ok(found), crowded) => Ok((found, crowded)),
+            (Err(error), crowded) => Err(crowded.unwrap_or(error)),
         }
     }
 

@@ -15,6 +15,7 @@ use super::summary::number;
 use crate::config::ConfigError;
 use crate::config::hosts::HostFile;
 use crate::harness::machine::scratch::ScratchError;
+use crate::harness::machine::space_watch::Crowded;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Jars;
 use crate::studies::survey::room;
@@ -76,6 +77,8 @@ pub(crate) enum SurveyError {
     Workload(#[from] ConfigError),
     #[error(transparent)]
     Run(#[from] RunError),
+    #[error(transparent)]
+    Crowded(Crowded),
     #[error("--durability {0}: {1}")]
     NoDirect(String, String),
     #[error("--max-write: {} GB is too little for this disk; the least is about {} GB", number(.0 / 1e9), number(ADVISED_MARGIN * .1 / 1e9))]

@@ -75,7 +75,14 @@ pub(crate) fn run(
     say: &dyn Fn(&str),
 ) -> Result<SurveyRun, SurveyError> {
     preview::check(request)?;
-    run_on(&RealMachine::prepare(request)?, request, interrupt, say)
+    let machine = RealMachine::prepare(request)?;
+    let (mut run, crowded) =
+        machine.giving_way(interrupt, || run_on(&machine, request, interrupt, say))?;
+    if let Some(crowded) = crowded {
+        run.survey.record.note_ending(&crowded.to_string());
+        run.error = Some(crowded);
+    }
+    Ok(run)
 }
 
 pub(crate) fn run_on(

@@ -101,6 +101,18 @@ impl RunResult {
         self.status_reason.as_deref() == Some(INTERRUPTED)
     }
 
+    /// Replaces the status "interrupted" with `reason` throughout, for a run that stopped itself.
+    pub(crate) fn explain_interruption(&mut self, reason: &str) {
+        let mut reasons = vec![&mut self.status_reason];
+        for cell in &mut self.cells {
+            reasons.push(&mut cell.status_reason);
+            reasons.extend(cell.repeats.iter_mut().map(|repeat| &mut repeat.status_reason));
+        }
+        for text in reasons.into_iter().flatten() {
+            *text = text.replace(INTERRUPTED, reason);
+        }
+    }
+
     /// Adds those of `warnings` whose text the result does not have yet.
     pub(crate) fn add_warnings(&mut self, warnings: impl IntoIterator<Item = Warning>) {
         for warning in warnings {

@@ -129,6 +129,23 @@ pub(crate) fn run(
         checked_division(request, job)?;
     }
     let machine = &RealMachine::prepare(request)?;
+    let study = || run_on(machine, request, job, started_at, interrupt, say);
+    let (mut run, crowded) = machine.giving_way(interrupt, study)?;
+    if let Some(crowded) = crowded {
+        run.answer.record.notes.push(format!("The run {crowded}."));
+        run.error = Some(crowded);
+    }
+    Ok(run)
+}
+
+fn run_on(
+    machine: &dyn Machine,
+    request: &Request,
+    job: &Job,
+    started_at: String,
+    interrupt: &AtomicBool,
+    say: &dyn Fn(&str),
+) -> Result<IsrCostRun> {
     let direct = job.choices.modes.iter().find(|mode| mode.is_direct());
     if let Some((mode, why)) = direct.zip(machine.no_direct()) {
         return Err(SurveyError::NoDirect(mode.name().to_owned(), why.to_owned()));
