@@ -14,6 +14,9 @@ inputs:
   bootstrap:
     description: HOST:PORT of a running Kafka cluster to measure instead of starting brokers
     default: ""
+  drive-flags:
+    description: Flags for `ackmark drive` with the input bootstrap, separated by spaces, such as --max-write 1GB or --command-config FILE
+    default: ""
   program:
     description: Path of an ackmark executable or of the archive from `make dist`; by default, the action builds its own version with cargo and caches it for later jobs
     default: ""
@@ -83,6 +86,7 @@ runs:
         SET: ${{ inputs.set }}
         DATA: ${{ inputs.data }}
         BOOTSTRAP: ${{ inputs.bootstrap }}
+        DRIVE_FLAGS: ${{ inputs.drive-flags }}
         AGAINST: ${{ inputs.against }}
     - id: judge
       shell: bash

@@ -82,7 +82,8 @@ if "$ackmark" drive workload.toml "${access[@]}"; then
     echo "Kafka $version: a client without a certificate was admitted" >&2
     exit 1
 fi
-"$ackmark" drive workload.toml "${access[@]}" "${identity[@]}"
+# Kafka before 3.3 does not report its free space.
+"$ackmark" drive workload.toml --max-write 10MB "${access[@]}" "${identity[@]}"
 # Brokers learn of a deletion a little after it is acknowledged.
 deadline=$((SECONDS + 30))
 until [[ $(topics --describe | tee topics.log | awk '$1 == "topic" { print $2 }') == other ]]; do

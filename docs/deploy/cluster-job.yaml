@@ -51,6 +51,8 @@ spec:
             - --command-config=ackmark.properties
             - --need=50MB/s
             - --p99=20ms
+            # All pods together write at most this much, counting every replica.
+            - --max-write=20GB
             - --share=$(JOB_COMPLETION_INDEX)/2
             - --start-at=START_TIME
             - --out=/results

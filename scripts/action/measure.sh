@@ -5,6 +5,7 @@ set -euo pipefail
 source "$(dirname "$0")/common.sh"
 
 [[ -z $BOOTSTRAP || -z $AGAINST ]] || refuse "bootstrap and against: set at most one of them"
+[[ $BOOTSTRAP || -z $DRIVE_FLAGS ]] || refuse "drive-flags: needs the input bootstrap"
 overrides=()
 while read -r line; do
     [[ -z $line ]] || overrides+=("--set=$line")
@@ -15,7 +16,8 @@ if [[ $WORKLOAD == isr-cost && ! -f $WORKLOAD ]]; then
         refuse "workload = isr-cost: starts its own brokers and uses the history; remove bootstrap and against"
     command=(isr-cost "$DATA")
 elif [[ $BOOTSTRAP ]]; then
-    command=(drive --bootstrap "$BOOTSTRAP" "$WORKLOAD")
+    read -ra flags <<< "${DRIVE_FLAGS//$'\n'/ }"
+    command=(drive --bootstrap "$BOOTSTRAP" "$WORKLOAD" "${flags[@]}")
 else
     command=(run --data "$DATA" "$WORKLOAD")
 fi

@@ -120,7 +120,7 @@ class Cluster:
         password = self.folder / "password"
         password.write_text("guest")
         return self.drive(
-            f"--p99 2s --sasl plain --user guest --password-file {password}",
+            f"--p99 2s --max-write 250GB --sasl plain --user guest --password-file {password}",
             self.guest[1],
         )
 

@@ -157,7 +157,7 @@ impl Repository {
             fs::write(file, content.to_string()).unwrap();
         }
         let body = format!(
-            r#"[[ $1 == run || $1 == isr-cost ]] || exec '{ACKMARK}' "$@"
+            r#"[[ $1 == run || $1 == drive || $1 == isr-cost ]] || exec '{ACKMARK}' "$@"
             echo "$@" > ../arguments
             cp -r ../measured "${{!#}}""#
         );
@@ -523,6 +523,20 @@ fn isr_cost(factor: f64) -> [(String, Value); 2] {
         "results": ["../../isr-cost-part/now"],
     });
     [("isr-cost/now/isr-cost.json".to_owned(), record), stored("isr-cost-part", &result)]
+}
+
+#[test]
+fn the_flags_for_drive_reach_it_and_need_a_running_cluster() {
+    let repository = Repository::new();
+    let files = [stored("ci", &scaled(1.0, 0.002))];
+    let inputs = [("drive-flags", "--max-write 1GB\n--not-in-use"), ("bootstrap", "127.0.0.1:1")];
+    repository.replay_files(&files, &inputs).ends(0, "not-compared");
+    let arguments = repository.sh("cat ../arguments");
+    assert!(
+        arguments.starts_with("drive --bootstrap 127.0.0.1:1 ci --max-write 1GB --not-in-use ")
+    );
+    let job = repository.replay_files(&files, &inputs[..1]).ends(2, "");
+    assert!(job.log.contains("drive-flags: needs the input bootstrap"), "{job:?}");
 }
 
 #[test]

@@ -23,6 +23,7 @@ use crate::studies::drive::search::ClusterSearch;
 use crate::studies::drive::shares::Share;
 use crate::studies::drive::shares::timetable::{self, Timetable};
 use crate::studies::drive::target::{Plan, Prepared, Target};
+use crate::studies::drive::workload::{self, Limits};
 use crate::studies::drive::{DriveError, Question, Remote, briefing, verdict};
 use crate::studies::shared::capacity::End;
 use crate::studies::shared::need::Need;
@@ -57,14 +58,15 @@ const WAIT_WITHOUT_CHECK_MAX: Duration = Duration::from_secs(5);
 /// flush.messages and flush.ms. Each cell of the workload gets a new topic.
 ///
 /// The topics that a run creates are deleted when it ends or is interrupted. A run uses at most
-/// half of the free disk space that the brokers report.
+/// half of the free disk space that the brokers report, and needs --max-write if they report none.
+/// It stops at the first sign of harm to the cluster's other clients.
 #[derive(Debug, Args)]
 #[command(mut_arg("durability", help::durability), mut_arg("partitions", help::partitions))]
 pub struct DriveArguments {
     /// A workload file, a shipped workload or omb:FILE.yaml (OpenMessaging Benchmark); no nodes are
     /// started
     #[arg(value_name = "WORKLOAD", required_unless_present = "need")]
-    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "ShareFlags", "budget", "max_write", "driver_threads", "not_in_use"])]
+    #[arg(conflicts_with_all = ["NeedFlags", "ProducerFlags", "TopicFlags", "ShareFlags", "budget", "driver_threads"])]
     workload: Option<PathBuf>,
     #[command(flatten)]
     overrides: Overrides,
@@ -101,7 +103,9 @@ pub struct DriveArguments {
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = survey::budget)]
     #[arg(default_value_if("need", "max", survey::SEARCH_BUDGET))]
     budget: Duration,
-    /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB]
+    /// Limit on the bytes that all replicas together write, such as 50GB. Required if the
+    /// brokers' free space, or with --mix-records the topic's retention, cannot be read [default:
+    /// 250GB]
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
     max_write: Option<u64>,
     /// Number of load generator threads, which the producers share; without --producers, each
@@ -216,7 +220,8 @@ impl DriveCommand<'_> {
             }
         }
         self.on_cluster(servers, access, |cluster, target| {
-            self.tell(briefing::quotas(target, need, *dry_run))?;
+            let client_id = need.setup.producers.client_id.as_deref();
+            self.tell(briefing::quotas(target, client_id, *dry_run))?;
             let (planned, plan) = match target.prepare(&question).map_err(failure)? {
                 Prepared::Known(known) => return self.without_load(cluster, *known),
                 Prepared::Planned(planned) => *planned,
@@ -351,16 +356,19 @@ impl DriveCommand<'_> {
             )));
         }
         self.on_cluster(servers, access, |cluster, target| {
-            let plan = target.plan_workload(workload).map_err(failure)?;
+            let client_id = Some(workload.load.client_id.as_str()).filter(|id| !id.is_empty());
+            self.tell(briefing::quotas(target, client_id, arguments.dry_run))?;
+            let limits =
+                Limits { max_write: arguments.max_write, is_in_use: self.conduct.is_in_use };
+            let plan = workload::plan(target, workload, limits).map_err(failure)?;
             self.announce(cluster, &plan)?;
             if arguments.dry_run {
                 return end_dry_run(&plan);
             }
-            super::run::finish(
-                &arguments.out,
-                &self.time,
-                &cluster.load(plan).map_err(failure)?.result,
-            )
+            let (result, stop) = workload::run(target, plan).map_err(failure)?;
+            let exit = super::run::finish(&arguments.out, &self.time, &result);
+            stop.iter().for_each(|message| super::say(&format!("ackmark: {message}")));
+            exit
         })
     }
 

@@ -12,6 +12,7 @@ use crate::kafka::types::striping::Stripe;
 use crate::kafka::types::{BrokerId, DurabilityMode, ErrorCode, MonotonicTime};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::current_load::CurrentLoad;
 use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
 use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::gauges::LoadGauges;
@@ -62,8 +63,10 @@ pub struct External {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExternalLoad {
     pub(crate) write_limit: Option<Arc<WriteLimit>>,
-    /// The load's live counters, if a safety check watches the cluster during the run.
+    /// The live counters of a run with one topic. If this is `None`, each load gets its own.
     pub(crate) gauges: Option<Arc<LoadGauges>>,
+    /// The load whose counters the safety checks read.
+    pub(crate) current: CurrentLoad,
     /// The number of connections that the consumers open to each broker.
     pub(crate) fetch_connections: usize,
     /// The end offsets of the run's topic, if it exists already.

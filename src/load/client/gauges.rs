@@ -27,6 +27,10 @@ pub(crate) struct LoadGauges {
     pub(crate) fetch_throttle: ThrottleGauge,
     /// The number of measured records whose send time has passed and that are not yet acknowledged.
     pub(crate) waiting_records: AtomicU64,
+    /// The milliseconds for which the load has been sent, including its warm-up.
+    pub(crate) sent_ms: AtomicU64,
+    /// The milliseconds since the load's end, while some of its batches await a response.
+    pub(crate) overdue_ms: AtomicU64,
     /// The number of other producers' records that the consumers have read and skipped.
     pub(crate) skipped_records: AtomicU64,
     partitions: Vec<PartitionGauges>,
@@ -192,6 +196,16 @@ impl LoadGauges {
             (0..).zip(&self.partitions).filter(|(_, gauges)| gauges.leader.load(Relaxed) == leader);
         let ends = led.map(|(index, gauges)| (index, gauges.acknowledged_end.load(Relaxed)));
         ends.filter(|(_, end)| *end > 0).collect()
+    }
+
+    /// Returns the mean number of records that were acknowledged per second of the load.
+    pub(crate) fn acknowledged_per_s(&self) -> f64 {
+        let each = self.partitions.iter().map(|gauges| gauges.acknowledged_records.load(Relaxed));
+        1e3 * each.sum::<u64>() as f64 / self.sent_ms.load(Relaxed).max(1) as f64
+    }
+
+    pub(crate) fn partition_count(&self) -> usize {
+        self.partitions.len()
     }
 
     pub(crate) fn acknowledged_ends(&self) -> Vec<i64> {

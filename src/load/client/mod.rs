@@ -13,6 +13,7 @@ pub mod blocking;
 pub(crate) mod checked_offsets;
 pub mod clocks;
 pub mod cluster_view;
+pub(crate) mod current_load;
 pub mod describe;
 mod each_broker;
 pub(crate) mod endpoint;

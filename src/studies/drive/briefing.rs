@@ -36,18 +36,6 @@ pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
         .map(|text| format!("The cluster is degraded: {text}."))
         .into_iter()
         .collect();
-    let untold = found
-        .brokers
-        .iter()
-        .filter_map(|broker| Some((broker.endpoint.id, broker.log_dirs.as_ref().err()?)));
-    let (brokers, reasons): (Vec<i32>, Vec<&String>) = untold.unzip();
-    if let Some(reason) = reasons.first() {
-        lines.push(format!(
-            "The free space of {} is unknown ({reason}), so it is neither checked nor watched. \
-             Make sure that the run fits: Kafka halts on a full disk.",
-            broker_names(&brokers)
-        ));
-    }
     lines.extend(
         found.undeletable.map(|reason| format!("This run cannot delete its topics: {reason}.")),
     );
@@ -163,12 +151,9 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     if let Some((partition, _)) = loaded.next() {
         lines.push(format!("Partitions from {partition} on are not listed."));
     }
-    if plan.unbroken.is_some() {
-        let clients = Clients::of(workload, external.load.fetch_connections as u32);
-        let count =
-            Clients { cross_checks: plan.report_interval.is_some(), ..clients }.connections();
-        lines.push(format!("Connections: up to {count} to each broker. The run first checks that they leave room for others."));
-    }
+    let clients = Clients::of(workload, external.load.fetch_connections.max(1) as u32);
+    let count = Clients { cross_checks: plan.report_interval.is_some(), ..clients }.connections();
+    lines.push(format!("Connections: up to {count} to each broker. The run first checks that they leave room for others."));
     if external.has_topic_policy() {
         lines.extend(subject::left_out(external));
     }
@@ -180,8 +165,12 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
 }
 
 /// Describes the Kafka user and its quotas. Outside a dry run, returns a line only if the user's
-/// other clients share a quota with the load.
-pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Option<String> {
+/// other clients share a quota with the load. `client_id` is the producers', if the user chose it.
+pub(crate) fn quotas(
+    target: &Target<'_>,
+    client_id: Option<&str>,
+    is_dry_run: bool,
+) -> Option<String> {
     let user = target.remote.user();
     let who =
         user.map_or("this login's user".to_owned(), |name| format!("user {}", name.escape_debug()));
@@ -189,7 +178,7 @@ pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Opti
     let unknown = format!(
         "Quotas of {who}: not known. The load would use up any that its other clients share: {advice}."
     );
-    let Some(quotas) = target.quotas(need) else { return is_dry_run.then_some(unknown) };
+    let Some(quotas) = target.quotas(client_id) else { return is_dry_run.then_some(unknown) };
     if quotas.is_empty() {
         return is_dry_run
             .then(|| if user.is_some() { format!("Quotas of {who}: none.") } else { unknown });
@@ -290,21 +279,25 @@ pub(super) fn topic_notes(
             "The cluster places the replicas itself, so some brokers may lead none.".to_owned(),
         );
     }
-    if found.undeletable.is_some() {
-        let is_the_users =
-            external.required_settings().iter().any(|(key, _)| key == "retention.ms");
-        notes.push(match external.knows("retention.ms") {
-            _ if is_the_users => {
-                "One topic will stay, with the retention of --topic-config.".to_owned()
-            }
-            true => format!(
-                "One topic will stay. Its records expire after {}.",
-                show_duration(EARLY_EXPIRY)
-            ),
-            false => "One topic will stay, with the cluster's default retention.".to_owned(),
-        });
-    }
+    notes.extend(leftover(found, external, EARLY_EXPIRY));
     notes
+}
+
+/// Tells the user for how long the run's records will stay, if it cannot delete its topics. `expiry`
+/// is the retention that the run asked for.
+pub(super) fn leftover(
+    found: &Inspection,
+    external: &External,
+    expiry: Duration,
+) -> Option<String> {
+    found.undeletable?;
+    let is_the_users = external.required_settings().iter().any(|(key, _)| key == "retention.ms");
+    let retention = match external.knows("retention.ms") {
+        _ if is_the_users => "the retention of --topic-config".to_owned(),
+        true => format!("a retention of {}", show_duration(expiry)),
+        false => "the cluster's default retention".to_owned(),
+    };
+    Some(format!("Each topic of this run will stay, with {retention}."))
 }
 
 #[cfg(test)]

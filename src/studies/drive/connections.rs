@@ -101,12 +101,23 @@ pub(crate) struct Clients {
 
 impl Clients {
     pub(crate) fn of(workload: &Workload, consumers: u32) -> Clients {
+        let load = &workload.load;
+        let draining = if load.backlog_bytes > 0 { load.backlog_subscriptions } else { 0 };
         Clients {
-            producers: workload.load.producers.max(1),
+            // Without emulated producers, each thread is one.
+            producers: match load.producers {
+                0 => load.threads as u32,
+                count => count,
+            },
             consumers,
-            threads: workload.load.threads as u32,
-            per_producer: workload.cells().first().map_or(1, |cell| cell.connections as u32),
-            further_subscriptions: workload.load.subscriptions.saturating_sub(1) as u32,
+            threads: load.threads as u32,
+            per_producer: workload
+                .cells()
+                .iter()
+                .map(|cell| cell.connections as u32)
+                .max()
+                .unwrap_or(1),
+            further_subscriptions: (load.subscriptions.saturating_sub(1) + draining) as u32,
             cross_checks: false,
         }
     }

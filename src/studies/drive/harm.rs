@@ -6,10 +6,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::harness::runner::session::Cutoff;
 use crate::studies::shared::judge::BACKLOG_S_MIN;
 use crate::studies::shared::questions::counted;
 
@@ -27,6 +29,15 @@ pub(super) const BACKLOG_S: f64 = 2.0 * BACKLOG_S_MIN;
 /// The seconds over which the followers' lag must grow before the load is stopped. A high watermark
 /// advances by whole fetches, so the lag fluctuates over shorter times.
 const LAG_WINDOW_S: f64 = 3.0;
+/// The seconds that the cluster may need after the end of a workload's load to acknowledge and
+/// replicate it. Kafka's followers may take over a second to begin fetching a new topic.
+const CATCH_UP_S: f64 = 2.0;
+/// Two loads that were not caught up in time count as one overload if they are at most this many
+/// seconds apart. Lighter cells may run between them.
+const OVERLOAD_GAP_S: f64 = 30.0;
+/// Throttling counts as continuous across a gap of this many seconds, in which a workload sets up
+/// its next load.
+const THROTTLE_GAP_S: f64 = 2.0;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -50,6 +61,12 @@ pub(crate) enum Sign {
     /// A quota throttled the load enough to decide the verdict, and other clients may share that
     /// quota.
     Throttled,
+    /// The cluster's acknowledgements fell this far behind a workload's schedule. A verdict judges
+    /// such a backlog instead, so this sign is never stored.
+    #[serde(skip)]
+    BehindSchedule {
+        seconds: f64,
+    },
     /// Another producer wrote to the existing topic.
     ForeignRecord {
         partition: i32,
@@ -97,6 +114,9 @@ impl fmt::Display for Sign {
             }
             Sign::Throttled => {
                 f.write_str("a quota throttled the load, and other clients may share that quota")
+            }
+            Sign::BehindSchedule { seconds } => {
+                write!(f, "the cluster fell {seconds:.1} s behind the load")
             }
             Sign::ForeignRecord { partition } => {
                 write!(f, "a record that is not ackmark's arrived in partition {partition}")
@@ -151,6 +171,7 @@ impl Sign {
                 "check the network between the brokers, and num.replica.fetchers".to_owned()
             }
             Sign::Throttled => "raise this client's quota".to_owned(),
+            Sign::BehindSchedule { .. } => "lower the rate".to_owned(),
             Sign::NoRoom { .. } => {
                 "lower --max-write, have retention.bytes raised, or name a topic that is only for \
                  load tests and leave out --mix-records"
@@ -187,7 +208,7 @@ impl Sign {
     /// have delayed it. Returns `None` if the reason for the stop is itself a backlog.
     pub(crate) fn disturbed_s(&self) -> Option<f64> {
         match self {
-            Sign::FollowersBehind { .. } | Sign::Throttled => None,
+            Sign::FollowersBehind { .. } | Sign::Throttled | Sign::BehindSchedule { .. } => None,
             // Add time for the last connection attempts, which may time out after `SILENCE_S` has
             // passed.
             _ => Some(SILENCE_S + 3.0),
@@ -208,6 +229,23 @@ pub(crate) enum ConnectOutcome {
 pub(crate) struct Harm {
     brokers: BTreeMap<i32, BrokerState>,
     was_under_replicated: bool,
+    overload: Episode,
+    throttling: Episode,
+}
+
+/// The times of the first and the latest reading at which a recurring condition held.
+#[derive(Debug, Default)]
+struct Episode(Option<(f64, f64)>);
+
+impl Episode {
+    /// Notes that the condition holds, and returns whether it has recurred for `LAG_WINDOW_S`
+    /// without a gap of more than `gap_s`.
+    fn extend(&mut self, now_s: f64, gap_s: f64) -> bool {
+        let ongoing = self.0.filter(|(_, latest_s)| now_s - latest_s <= gap_s);
+        let first_s = ongoing.map_or(now_s, |(first_s, _)| first_s);
+        self.0 = Some((first_s, now_s));
+        now_s - first_s >= LAG_WINDOW_S
+    }
 }
 
 #[derive(Debug, Default)]
@@ -247,7 +285,7 @@ impl Harm {
     pub(crate) fn on_lag(&mut self, now_s: f64, broker: i32, seconds: f64) -> Option<Sign> {
         // A paused follower also holds back the high watermarks. Ignore the lag while a broker is
         // unresponsive, since the load is stopped anyway if that lasts for `SILENCE_S`.
-        let is_one_paused = self.brokers.values().any(|state| state.is_unanswered);
+        let is_one_paused = self.is_one_paused();
         let lags = &mut self.brokers.entry(broker).or_default().lags;
         if seconds < BACKLOG_S || is_one_paused {
             lags.clear();
@@ -258,6 +296,24 @@ impl Harm {
         lags.drain(..before);
         let is_longest = lags.iter().rev().skip(1).all(|(_, earlier)| seconds > *earlier);
         is_longest.then_some(Sign::FollowersBehind { broker, seconds })
+    }
+
+    fn is_one_paused(&self) -> bool {
+        self.brokers.values().any(|state| state.is_unanswered)
+    }
+
+    /// Takes a reading that one of a workload's loads is not yet acknowledged or replicated,
+    /// `seconds` after its end. Returns whether the workload must stop, because that lasts or recurs.
+    ///
+    /// A workload's loads may each be too short for a backlog to grow for `LAG_WINDOW_S`.
+    pub(crate) fn on_overdue(&mut self, now_s: f64, seconds: f64) -> bool {
+        seconds > CATCH_UP_S && !self.is_one_paused() && self.overload.extend(now_s, OVERLOAD_GAP_S)
+    }
+
+    /// Takes a reading that a quota throttles a workload, and returns a reason to stop it if that
+    /// lasts. A short load, or one without a schedule, exhausts a quota without falling far behind.
+    pub(crate) fn on_throttled(&mut self, now_s: f64) -> Option<Sign> {
+        self.throttling.extend(now_s, THROTTLE_GAP_S).then_some(Sign::Throttled)
     }
 
     /// Returns a reason to stop the load once two consecutive readings show under-replicated
@@ -273,6 +329,14 @@ impl Harm {
 /// its p99 limit. A quota is most generous at first, so such a client will not catch up.
 pub(crate) fn on_throttle(behind_s: f64, p99_limit_s: f64) -> Option<Sign> {
     (behind_s > BACKLOG_S + p99_limit_s).then_some(Sign::Throttled)
+}
+
+/// Returns a reason to stop a workload whose load of `duration` is so far behind its schedule that a
+/// verdict's load would be abandoned.
+pub(crate) fn on_backlog(behind_s: f64, duration: Duration) -> Option<Sign> {
+    let cutoff = Cutoff { records_max: f64::INFINITY, stall_max: Duration::ZERO };
+    (behind_s > cutoff.backlog_max(duration).as_secs_f64())
+        .then_some(Sign::BehindSchedule { seconds: behind_s })
 }
 
 /// The ISR size of each partition of the cluster's other topics, when it was first seen.
@@ -340,6 +404,30 @@ mod tests {
         assert_eq!(with(|now_s| now_s % 3.0), None);
         assert_eq!(with(|now_s| 20.0 - now_s), None);
         assert_eq!(with(|_| 2.0), None);
+    }
+
+    #[test]
+    fn a_workload_stops_if_loads_are_overdue_for_long_or_repeatedly_but_not_once() {
+        // A load ends every `period_s`, and the cluster needs another `needed_s` for it.
+        let with = |period_s: f64, needed_s: f64| {
+            stops_at(|harm, now_s| {
+                let seconds = now_s % period_s;
+                (seconds < needed_s && harm.on_overdue(now_s, seconds)).then_some(Sign::Throttled)
+            })
+        };
+        assert_eq!(with(6.0, 2.0), None);
+        assert_eq!(with(40.0, 4.0), None);
+        assert_eq!(with(6.0, 4.0), Some(8.5));
+        assert_eq!(with(40.0, 20.0), Some(5.5));
+    }
+
+    #[test]
+    fn only_lasting_throttling_stops_a_workload() {
+        let with = |is_throttled: fn(f64) -> bool| {
+            stops_at(|harm, now_s| is_throttled(now_s).then(|| harm.on_throttled(now_s))?)
+        };
+        assert_eq!(with(|now_s| now_s % 10.0 < 2.0), None);
+        assert_eq!(with(|now_s| now_s % 2.0 < 1.0), Some(4.0));
     }
 
     #[test]

@@ -2,9 +2,10 @@
 //! use.
 //!
 //! [`target`] plans a run, with the rules in [`topic`] (a new topic) or [`topic_admission`] (an
-//! existing one), [`space`] and [`connections`]. [`briefing`] tells the user what was found.
-//! [`verdict`] runs one load, and [`search`] a capacity search. All of these reach the cluster only
-//! through [`Remote`], which [`real`] implements and the tests simulate.
+//! existing one), [`space`], [`write_bound`] and [`connections`]. [`briefing`] tells the user what
+//! was found. [`verdict`] runs one load, [`search`] a capacity search, and [`workload`] a workload.
+//! All of these reach the cluster only through [`Remote`], which [`real`] implements and the tests
+//! simulate.
 //!
 //! Safety checks run during a load. [`space_check`] watches the brokers' free space, [`watcher`]
 //! reads the signs of harm to other clients, and [`harm`] decides from those when to stop.
@@ -35,6 +36,8 @@ pub(crate) mod topic;
 mod topic_admission;
 pub(crate) mod verdict;
 pub(crate) mod watcher;
+pub(crate) mod workload;
+mod write_bound;
 
 use std::ops::Range;
 use std::time::Duration;

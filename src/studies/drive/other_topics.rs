@@ -1,12 +1,15 @@
 //! Watches the cluster's other topics, which get no load from ackmark, to see whether their ISRs
 //! shrink.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::blind::{BlindSpot, BlindSpots};
 use super::briefing::run_id_of;
 use super::harm::IsrBaseline;
+use super::topic_admission::INTERNAL_PREFIX;
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::Endpoint;
@@ -29,6 +32,7 @@ pub(super) struct OtherTopics {
     given: Option<String>,
     pub(super) timeout: Duration,
     baseline: Mutex<IsrBaseline>,
+    may_have_applications: AtomicBool,
 }
 
 impl OtherTopics {
@@ -42,7 +46,23 @@ impl OtherTopics {
             given: given.map(str::to_owned),
             timeout: TIMEOUT_MIN + 3 * listing_time,
             baseline: Mutex::default(),
+            may_have_applications: AtomicBool::new(true),
         }
+    }
+
+    /// Takes the `names` of all the cluster's topics, from a user from whom none is hidden.
+    pub(super) fn note_complete_listing(&self, names: &[String]) {
+        let has_applications = names.iter().any(|name| self.is_of_application(name));
+        self.may_have_applications.store(has_applications, Relaxed);
+    }
+
+    /// Returns false only if the cluster is known to have had no application's topic so far.
+    pub(super) fn may_have_applications(&self) -> bool {
+        self.may_have_applications.load(Relaxed)
+    }
+
+    fn is_of_application(&self, topic: &str) -> bool {
+        self.contains(topic) && !topic.starts_with(INTERNAL_PREFIX)
     }
 
     pub(super) fn contains(&self, topic: &str) -> bool {
@@ -57,6 +77,7 @@ impl OtherTopics {
         let mut count = 0;
         for topic in &metadata.topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            self.may_have_applications.fetch_or(self.is_of_application(name), Relaxed);
             if !self.contains(name) {
                 continue;
             }

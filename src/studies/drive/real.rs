@@ -17,9 +17,9 @@ use super::other_topics::OtherTopics;
 use super::space_check::SpaceGuard;
 use super::target::Plan;
 use super::topic::TopicChoice;
-use super::watcher::{self, WatchedLoad, Watcher, answer_timeout, knock};
+use super::watcher::{self, Watch, Watcher, answer_timeout, knock};
+use super::workload::explain_stop;
 use super::{DriveError, Loaded, Remote, cross_checker, topic_admission};
-use crate::analysis::results::schema::{INTERRUPTED, RunResult};
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::live::Live;
@@ -27,6 +27,7 @@ use crate::harness::runner::run::{self, RunError, Settings};
 use crate::harness::runner::subject::{self, Subject, TopicWishes};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::current_load::WatchedLoad;
 use crate::load::client::existing_topic::{TopicClient, TopicFacts};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker, RunTopic, in_parallel};
@@ -53,7 +54,7 @@ pub(crate) struct Conduct<'a> {
     pub(crate) choice: TopicChoice,
     pub(crate) topics: RunTopics,
     pub(crate) keeps_topics: bool,
-    /// Whether the cluster may have other clients, so that a verdict's load must stop at any sign
+    /// Whether the cluster may have other clients, so that a load must stop at any sign
     /// of harm to them.
     pub(crate) is_in_use: bool,
     /// When this process plans, connects and starts, if it runs one part of a shared load
@@ -108,7 +109,7 @@ impl<'a> RealCluster<'a> {
         for broker in found.brokers.iter().filter(|broker| broker.log_dirs.is_err()) {
             blind.add(BlindSpot::FreeSpace { broker: broker.endpoint.id });
         }
-        let others = other_topics(&found, &conduct, &blind).map(Arc::new);
+        let others = other_topics(&found, &access, &conduct, &blind).map(Arc::new);
         Ok(RealCluster {
             conduct,
             access,
@@ -124,7 +125,7 @@ impl<'a> RealCluster<'a> {
     }
 
     /// Returns the message that explains the stop, if the loads were stopped to protect the
-    /// brokers' free space.
+    /// brokers' free space or to keep to `--max-write`.
     pub(crate) fn lack_of_space(&self) -> Option<String> {
         self.guard.get()?.reason()
     }
@@ -135,31 +136,29 @@ impl<'a> RealCluster<'a> {
         }
         let stop = Arc::clone(&self.conduct.stop);
         let shares = self.conduct.share().map_or(1, |share| share.count);
-        let guard = SpaceGuard::start(
-            &self.access,
-            &self.found.brokers,
-            &plan.volumes,
-            shares,
-            stop,
-            &self.blind,
-        )
-        .map_err(RunError::Thread)?;
+        let guard =
+            SpaceGuard::start(&self.access, &self.found.brokers, plan, shares, stop, &self.blind)
+                .map_err(RunError::Thread)?;
         Ok(self.guard.get_or_init(|| guard))
     }
 
-    fn watch(&self, plan: &Plan, gauges: &Arc<LoadGauges>) -> Result<Option<Watcher>, RunError> {
-        let Some(method) = plan.unbroken else { return Ok(None) };
-        let matrix = &plan.workload.matrix;
-        let load = WatchedLoad {
-            gauges: Arc::clone(gauges),
-            records_per_s: matrix.pacings[0].rate_per_s().unwrap_or(1) as f64,
-            partitions: matrix.partitions[0],
-            allowed_s: method.p99_limit.unwrap_or(plan.workload.load.linger).as_secs_f64(),
+    fn watch(&self, plan: &Plan) -> Result<Watcher, RunError> {
+        let Plan { workload, unbroken, external, .. } = plan;
+        let current = external.load.current.clone();
+        if let Some(gauges) = external.load.gauges.clone() {
+            let scheduled_per_s = workload.matrix.pacings[0].rate_per_s().map(|rate| rate as f64);
+            current.set(WatchedLoad { gauges, scheduled_per_s, duration: workload.load.duration });
+        }
+        let p99_limit = unbroken.and_then(|method| method.p99_limit);
+        let watch = Watch {
+            current,
+            allowed_s: p99_limit.unwrap_or(workload.load.linger).as_secs_f64(),
+            workload_stop: unbroken.is_none().then(|| Arc::clone(&self.conduct.stop)),
             others: self.others.clone(),
             is_in_use: self.conduct.is_in_use,
             blind: self.blind.clone(),
         };
-        Watcher::start(&self.access, &self.found, load).map(Some).map_err(RunError::Thread)
+        Watcher::start(&self.access, &self.found, watch).map_err(RunError::Thread)
     }
 
     /// Waits until it is the turn of this process (one of several with `--share`) to connect, and
@@ -364,7 +363,7 @@ impl Remote for RealCluster<'_> {
         let live = (self.conduct.show)(&plan.workload)?;
         let gauges = plan.external.load.gauges.clone().unwrap_or_default();
         let growth = if start_offset_ms.is_none() { self.watch_growth(&plan)? } else { None };
-        let watcher = self.watch(&plan, &gauges)?;
+        let watcher = self.watch(&plan)?;
         let cross_checks = self.cross_check(&plan, &gauges)?;
         let Plan { workload, unbroken, mut external, topic_description, .. } = plan;
         external.load.write_limit = Some(guard.limit());
@@ -379,10 +378,10 @@ impl Remote for RealCluster<'_> {
             &self.conduct.stop,
             &mut live.progress(),
         );
-        let watched = watcher.and_then(Watcher::finish);
+        let watched = watcher.finish();
         // The last cross-check may find a foreign record, which then explains the stop best.
         drop(cross_checks);
-        let stop = watcher::sign_of(&gauges).filter(|_| unbroken.is_some()).or(watched);
+        let stop = watcher::sign_of(&gauges).or(watched);
         let end_readings = growth.map(GrowthWatch::finish).unwrap_or_default();
         let has_consumer = settings.workload.load.subscriptions > 0;
         if external.given_topic().is_some() && !external.load.is_among_others && has_consumer {
@@ -427,6 +426,7 @@ impl Remote for RealCluster<'_> {
 /// they cannot be listed or may be hidden.
 fn other_topics(
     found: &Inspection,
+    access: &Access,
     conduct: &Conduct<'_>,
     blind: &BlindSpots,
 ) -> Option<OtherTopics> {
@@ -446,6 +446,10 @@ fn other_topics(
         || found.brokers.iter().any(|broker| broker.log_dirs.is_err());
     if is_restricted && !listed.names.iter().any(|name| others.contains(name)) {
         blind.add(BlindSpot::HiddenTopics);
+    }
+    // A user with a name may have every permission on the run's topics and still see no others.
+    if !is_restricted && access.login.is_none() && access.tls.is_none() {
+        others.note_complete_listing(&listed.names);
     }
     Some(others)
 }
@@ -478,16 +482,4 @@ fn count_connections(
     let is_per_address =
         !open.is_empty() && !has_timed_out && defaults.limits_addresses != Some(false);
     Ok(ConnectionLimit { broker: broker.endpoint.id, answered: open.len() as u32, is_per_address })
-}
-
-/// Replaces the status "interrupted" with `reason` throughout `result`.
-fn explain_stop(result: &mut RunResult, reason: &str) {
-    let mut reasons = vec![&mut result.status_reason];
-    for cell in &mut result.cells {
-        reasons.push(&mut cell.status_reason);
-        reasons.extend(cell.repeats.iter_mut().map(|repeat| &mut repeat.status_reason));
-    }
-    for text in reasons.into_iter().flatten() {
-        *text = text.replace(INTERRUPTED, reason);
-    }
 }

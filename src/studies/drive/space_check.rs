@@ -1,5 +1,5 @@
 //! Stops a run once a broker's volume has lost half of the free space that it had at the start,
-//! whoever wrote to it.
+//! whoever wrote to it, or once a workload has written all of `--max-write`.
 //!
 //! Each reading of a volume's free space sets an allowance: the bytes that the producers may still
 //! send. The producers count their own bytes against it, so neither a fast load nor a broker that
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use super::blind::{BlindSpot, BlindSpots};
 use super::space::{Volume, size};
+use super::target::Plan;
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::LogDir;
@@ -31,20 +32,29 @@ struct Allowances {
     limit: Arc<WriteLimit>,
     /// The number of load generator processes (`--share`) among which each allowance is divided.
     shares: u64,
+    cap: Option<Cap>,
     /// Each volume, with a limit on the total bytes that the producers send. At that total, the
     /// volume may have only its reserved free space left.
     volumes: Mutex<Vec<(Volume, u64)>>,
 }
 
+/// The `--max-write` of a run that is stopped when it reaches that limit.
+#[derive(Clone, Copy)]
+struct Cap {
+    /// The bytes that all replicas together may write.
+    bytes: u64,
+    replicas: u64,
+}
+
 impl Allowances {
-    fn new(volumes: &[Volume], shares: u64, stop: Arc<AtomicBool>) -> Allowances {
+    fn new(volumes: &[Volume], shares: u64, cap: Option<Cap>, stop: Arc<AtomicBool>) -> Allowances {
         let volumes: Vec<_> = volumes
             .iter()
             .map(|volume| (volume.clone(), room(volume, volume.free_bytes) / shares))
             .collect();
         let limit = Arc::new(WriteLimit::new(stop));
-        limit.set(least(&volumes));
-        Allowances { limit, shares, volumes: Mutex::new(volumes) }
+        limit.set(least(&volumes, cap));
+        Allowances { limit, shares, cap, volumes: Mutex::new(volumes) }
     }
 
     /// Updates the bytes that the producers may still send to a volume, from a `reading` of its
@@ -57,16 +67,25 @@ impl Allowances {
                 volumes.iter_mut().find(|(volume, _)| volume.directories.contains(&directory))
         {
             *allowed = sent_bytes.saturating_add(room(volume, reading.free_bytes) / self.shares);
-            self.limit.set(least(&volumes));
+            self.limit.set(least(&volumes, self.cap));
         }
     }
 
     fn reason(&self) -> Option<String> {
         let volumes = self.volumes.lock().unwrap_or_else(PoisonError::into_inner);
-        let (volume, _) = volumes.iter().min_by_key(|(_, allowed)| *allowed)?;
-        let free = size(volume.free_bytes as f64);
-        self.limit.is_reached().then(|| {
-            format!("stopped to keep half of the {free} of free space on {}", volume.name())
+        if !self.limit.is_reached() {
+            return None;
+        }
+        let allowed = least(&volumes, self.cap);
+        Some(match volumes.iter().find(|(_, own)| *own == allowed) {
+            Some((volume, _)) => {
+                let free = size(volume.free_bytes as f64);
+                format!("stopped to keep half of the {free} of free space on {}", volume.name())
+            }
+            None => format!(
+                "stopped after the {} that --max-write allows",
+                size(self.cap?.bytes as f64)
+            ),
         })
     }
 }
@@ -76,21 +95,25 @@ fn room(volume: &Volume, free_bytes: u64) -> u64 {
     free_bytes.saturating_sub(volume.reserved_bytes()) / volume.copies_max
 }
 
-fn least(volumes: &[(Volume, u64)]) -> u64 {
-    volumes.iter().map(|(_, allowed)| *allowed).min().unwrap_or(u64::MAX)
+/// Returns the total bytes that the producers may send.
+fn least(volumes: &[(Volume, u64)], cap: Option<Cap>) -> u64 {
+    let capped = cap.map(|cap| cap.bytes / cap.replicas);
+    volumes.iter().map(|(_, allowed)| *allowed).chain(capped).min().unwrap_or(u64::MAX)
 }
 
 impl SpaceGuard {
     pub(super) fn start(
         access: &Access,
         brokers: &[LiveBroker],
-        volumes: &[Volume],
+        plan: &Plan,
         shares: u32,
         stop: Arc<AtomicBool>,
         blind: &BlindSpots,
     ) -> io::Result<SpaceGuard> {
         let mut threads = Periodic::default();
-        let allowances = Arc::new(Allowances::new(volumes, shares.into(), stop));
+        let replicas = plan.workload.cluster.replication_factor as u64;
+        let cap = plan.write_bytes_max.map(|bytes| Cap { bytes, replicas });
+        let allowances = Arc::new(Allowances::new(&plan.volumes, shares.into(), cap, stop));
         for broker in brokers.iter().filter(|broker| broker.log_dirs.is_ok()) {
             let access = access.clone();
             let endpoint = broker.endpoint.clone();
@@ -139,6 +162,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn max_write_counts_all_replicas_and_needs_no_reading() {
+        let stop = Arc::new(AtomicBool::new(false));
+        let cap = Cap { bytes: 3_000_000, replicas: 3 };
+        let allowances = Allowances::new(&[], 1, Some(cap), stop.clone());
+        allowances.limit.count(999_999);
+        assert_eq!((stop.load(Relaxed), allowances.reason()), (false, None));
+        allowances.limit.count(1);
+        assert!(stop.load(Relaxed) && allowances.reason().unwrap().contains("--max-write"));
+    }
+
+    #[test]
     fn a_run_stops_at_half_of_the_free_space_with_or_without_readings() {
         // Each step sends some bytes and may then read the free space. Only the last step stops the
         // run.
@@ -157,7 +191,7 @@ mod tests {
             };
             let stop = Arc::new(AtomicBool::new(false));
             let allowances =
-                Allowances::new(&[volume(1, 9_000), volume(2, 1_000)], shares, stop.clone());
+                Allowances::new(&[volume(1, 9_000), volume(2, 1_000)], shares, None, stop.clone());
             for &(bytes, free) in steps {
                 assert_eq!((stop.load(Relaxed), allowances.reason()), (false, None), "{steps:?}");
                 allowances.limit.count(bytes);

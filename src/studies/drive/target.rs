@@ -7,19 +7,18 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::connections::{Clients, Room, consumers_for};
+use super::connections::{Clients, ConnectionLimit, Room, consumers_for};
 use super::obstacles::{self, Obstacle};
-use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume, size};
+use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume};
 use super::topic::TopicChoice;
 use super::topic_admission::{self, Terms};
+use super::write_bound::{self, UnknownRoom};
 use super::{DriveError, Question, Remote, briefing, topic};
 use crate::config::workload::{Partitioner, Workload};
 use crate::harness::deployment::external::External;
 use crate::harness::runner::cell::{self, HWM_GATE};
-use crate::harness::runner::reason::with_sources;
-use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Method;
-use crate::harness::runner::subject::{self, TopicWishes};
+use crate::harness::runner::subject::TopicWishes;
 use crate::kafka::types::{ErrorCode, Offset};
 use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
@@ -92,6 +91,9 @@ pub(crate) struct Plan {
     /// The bytes that all replicas together may store before some volume has lost half of its free
     /// space.
     pub(super) room_bytes: f64,
+    /// The bytes that all replicas together may write before the run is stopped. This is `None` for
+    /// a verdict, whose length is planned to fit `--max-write`.
+    pub(crate) write_bytes_max: Option<u64>,
     /// The lines that tell the user how long the run takes, what it writes and which clients it
     /// uses.
     pub(crate) announcement: Vec<String>,
@@ -155,11 +157,11 @@ impl<'a> Target<'a> {
         self
     }
 
-    /// Returns the quotas that apply to the producers and consumers of `need`, or `None` if the
-    /// cluster does not reveal them.
-    pub(super) fn quotas(&self, need: &Need) -> Option<BTreeMap<String, Quota>> {
+    /// Returns the quotas that apply to the consumers and to producers with `client_id`, or `None`
+    /// if the cluster does not reveal them.
+    pub(super) fn quotas(&self, client_id: Option<&str>) -> Option<BTreeMap<String, Quota>> {
         let all = self.found.quotas.as_ref()?;
-        let client_id = need.setup.producers.client_id.as_deref().unwrap_or(DRIVER_CLIENT_ID);
+        let client_id = client_id.unwrap_or(DRIVER_CLIENT_ID);
         let mut own = all.of(self.remote.user(), client_id);
         own.remove(FETCH_BYTES);
         own.extend(all.of(self.remote.user(), DRIVER_CLIENT_ID).remove_entry(FETCH_BYTES));
@@ -173,7 +175,16 @@ impl<'a> Target<'a> {
             Some(_) => RunLength::Step { seconds: 1.0 },
             None => RunLength::WholeBudget,
         };
-        self.plan_verdict(question, length)
+        let mut prepared = self.plan_verdict(question, length)?;
+        if let Prepared::Planned(planned) = &mut prepared {
+            let (verdict, plan) = &mut **planned;
+            let mixes_records = self.terms.get() == Some(Terms::Mixed);
+            let room = UnknownRoom::of(self.found, plan.given.as_ref(), mixes_records);
+            let flag =
+                write_bound::flag(write_bound::needed_by(verdict, question, self.cluster.share));
+            plan.topic_notes.extend(room.admit(question.options.write_bytes_max, &flag)?);
+        }
+        Ok(prepared)
     }
 
     pub(super) fn plan_verdict(
@@ -211,7 +222,7 @@ impl<'a> Target<'a> {
 
         let endpoints: Vec<_> = self.found.brokers.iter().map(|broker| &broker.endpoint).collect();
         let wishes = TopicWishes {
-            expiry: Some(if self.found.undeletable.is_some() { EARLY_EXPIRY } else { EXPIRY }),
+            expiry: Some(self.expiry()),
             assignment: topic::assignment(&endpoints, replicas as usize),
             ..TopicWishes::default()
         };
@@ -244,8 +255,7 @@ impl<'a> Target<'a> {
     ) -> Result<Prepared, DriveError> {
         let read = || -> Result<TopicFacts, DriveError> {
             let topic = self.remote.read_topic(name)?;
-            topic_admission::check(&topic, question, self.found)
-                .map_err(|problem| refusal(name, problem))?;
+            topic_admission::check(&topic, question).map_err(|problem| refusal(name, problem))?;
             topic_admission::check_shares(&topic, self.cluster.share_count())
                 .map_err(|problem| refusal(name, problem))?;
             Ok(topic)
@@ -414,6 +424,7 @@ impl<'a> Target<'a> {
         }));
         Plan {
             unbroken: None,
+            write_bytes_max: None,
             room_bytes: replicas as f64 * stored * space::headroom(&volumes),
             topic_notes: Vec::new(),
             topic_description: cluster.topic_description(),
@@ -445,7 +456,7 @@ impl<'a> Target<'a> {
             PlannedVerdict::new(cluster.clone(), need, options, budget, length)
         };
         cluster.quotas = self
-            .quotas(need)
+            .quotas(need.setup.producers.client_id.as_deref())
             .map(|all| all.into_iter().map(|(key, quota)| (key, quota.value)).collect());
         let unfitted = plan(cluster, need)?;
         // With `--share`, a process that has missed its start must not open test connections, which
@@ -500,13 +511,10 @@ impl<'a> Target<'a> {
         cluster.fetch_connections =
             cluster.fetch_connections_wanted.min(partitions.div_ceil(leaders));
         let wanted = Clients { cross_checks, ..Clients::of(workload, cluster.fetch_connections) };
-        if !self.is_dry_run {
-            let limit =
-                self.room.borrow_mut().limit_below(shares * wanted.room_needed(), self.remote)?;
-            cluster.connection_limit = limit.filter(|limit| {
-                limit.part_for(shares, &self.found.defaults).answered < wanted.room_needed()
-            });
-        }
+        let limit = self.connection_limit_below(shares * wanted.room_needed())?;
+        cluster.connection_limit = limit.filter(|limit| {
+            limit.part_for(shares, &self.found.defaults).answered < wanted.room_needed()
+        });
         let Some(limit) = cluster.connection_limit else { return Ok(None) };
         let least = need.setup.producers.count.unwrap_or(1);
         let own = limit.part_for(shares, &self.found.defaults);
@@ -534,53 +542,30 @@ impl<'a> Target<'a> {
         Ok(Some((Outcome::Inconclusive, reason, advice)))
     }
 
-    pub(crate) fn plan_workload(&self, workload: Workload) -> Result<Plan, DriveError> {
-        if let Some((_, error)) = self.found.unreachable.first() {
-            return Err(DriveError::Failed(with_sources(error)));
+    /// Returns the limit, if a broker has fewer than `wanted` connections free. A dry run opens no
+    /// test connections, and so finds no limit.
+    pub(super) fn connection_limit_below(
+        &self,
+        wanted: u32,
+    ) -> Result<Option<ConnectionLimit>, ClientError> {
+        if self.is_dry_run {
+            return Ok(None);
         }
-        let mut external = self.probe(&workload, TopicWishes::default())?;
-        external.load.skips_reads = self.cluster.lacks_read;
-        subject::check_factors(&workload, &external).map_err(RunError::from)?;
-        let load = TopicLoad::all(&workload);
-        let replicas = workload.cluster.replication_factor;
-        let stored = space::stored_bytes(&load, self.retention(&workload, &external, None));
-        let volumes = space::plan(&self.found.brokers, replicas, stored, Placement::Even);
-        let mut announcement = Vec::new();
-        if !load.is_empty() {
-            let bytes = size(replicas as f64 * stored);
-            announcement.push(format!(
-                "The cells with a fixed rate store about {bytes} over all replicas."
-            ));
-        }
-        if load.len() < workload.cells().len() * workload.load.repeats {
-            announcement.push(
-                "The cells without a fixed rate write as much as the cluster takes.".to_owned(),
-            );
-        }
-        if self.cluster.lacks_read && workload.load.subscriptions > 0 {
-            announcement.push(
-                "This user lacks the Read permission, so only the acknowledgements are measured."
-                    .to_owned(),
-            );
-        }
-        let room_bytes = replicas as f64 * stored * space::headroom(&volumes);
-        Ok(Plan {
-            workload,
-            unbroken: None,
-            external,
-            given: None,
-            report_interval: None,
-            topic_description: self.cluster.topic_description(),
-            volumes,
-            room_bytes,
-            announcement,
-            topic_notes: Vec::new(),
-        })
+        self.room.borrow_mut().limit_below(wanted, self.remote)
+    }
+
+    /// Returns how long the records of a topic that the run leaves behind are kept.
+    pub(super) fn expiry(&self) -> Duration {
+        if self.found.undeletable.is_some() { EARLY_EXPIRY } else { EXPIRY }
     }
 
     /// Finds out what topic the cluster would create for `workload`. Fails if a permission is
     /// missing, or if the cluster rejects one of the user's topic settings.
-    fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, DriveError> {
+    pub(super) fn probe(
+        &self,
+        workload: &Workload,
+        wishes: TopicWishes,
+    ) -> Result<External, DriveError> {
         let denied = |missing: &str| {
             Err(DriveError::Failed(format!(
                 "this user lacks the {missing} on the topics of --topic-prefix \
@@ -613,7 +598,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    fn retention(
+    pub(super) fn retention(
         &self,
         workload: &Workload,
         external: &External,

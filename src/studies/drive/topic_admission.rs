@@ -12,7 +12,6 @@ use super::Question;
 use super::harm::Sign;
 use super::space::size;
 use super::topic::{CLEANUP_KEY, MIN_ISR_KEY};
-use crate::analysis::results::culprit::broker_names;
 use crate::config::units::show_duration;
 use crate::harness::deployment::kafka::{FLUSH_KEY, RETENTION_KEY};
 use crate::kafka::types::DurabilityMode::Fsync;
@@ -20,7 +19,6 @@ use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::checked_offsets::{Allowance, CheckedOffsets};
 use crate::load::client::existing_topic::{Author, LogFacts, TopicFacts};
-use crate::load::client::inspection::Inspection;
 use crate::load::client::permissions::Operation;
 use crate::load::client::retention_room::RetentionRoom;
 use crate::studies::drive::shares::cross_check::RETAINED_S_MIN;
@@ -32,7 +30,7 @@ const BATCH_LIMIT_KEY: &str = "max.message.bytes";
 /// and 11 for the record's own fields.
 const FRAMING_BYTES: i64 = 72;
 /// The prefix with which, by Kafka's convention, the names of a cluster's internal topics begin.
-const INTERNAL_PREFIX: &str = "__";
+pub(super) const INTERNAL_PREFIX: &str = "__";
 /// When a load without keys is planned, the fullest partition is assumed to get this multiple of
 /// the mean.
 ///
@@ -268,11 +266,7 @@ fn bytes_max(topic: &TopicFacts, log: LogFacts) -> f64 {
 
 /// Refuses a topic that is unsuitable for `question` regardless of whose records it holds, for
 /// example because it is internal or compacted.
-pub(super) fn check(
-    topic: &TopicFacts,
-    question: &Question<'_>,
-    found: &Inspection,
-) -> Result<(), String> {
+pub(super) fn check(topic: &TopicFacts, question: &Question<'_>) -> Result<(), String> {
     let problem = if topic.is_internal || topic.name.starts_with(INTERNAL_PREFIX) {
         "it is an internal topic: name one that is only for load tests"
     } else if topic.permissions.lacks(Operation::Describe) {
@@ -284,8 +278,7 @@ pub(super) fn check(
     } else if topic.settings.get(CLEANUP_KEY).is_some_and(|policy| policy.contains("compact")) {
         "it is compacted: name a topic with cleanup.policy=delete"
     } else {
-        check_flags(topic, question)?;
-        return check_search(topic, question, found);
+        return check_flags(topic, question);
     };
     Err(problem.to_owned())
 }
@@ -345,27 +338,6 @@ fn check_flags(topic: &TopicFacts, question: &Question<'_>) -> Result<(), String
         }
         _ => Ok(()),
     }
-}
-
-/// Refuses a capacity search without `--max-write` if some brokers' free space is unknown. All its
-/// loads stay in the topic, and nothing else would bound them.
-fn check_search(
-    topic: &TopicFacts,
-    question: &Question<'_>,
-    found: &Inspection,
-) -> Result<(), String> {
-    let hiding = found.brokers.iter().filter(|broker| broker.log_dirs.is_err());
-    let hiding = hiding.map(|broker| broker.endpoint.id).filter(|id| topic.has_replica_on(*id));
-    let hiding: Vec<_> = hiding.into_iter().collect();
-    let options = question.options;
-    if options.goal.is_none() || options.write_bytes_max.is_some() || hiding.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "--need max needs --max-write SIZE, since all that it writes stays in the topic and the free \
-         space of {} is hidden",
-        broker_names(&hiding)
-    ))
 }
 
 /// Returns the replication factor, taken as the fewest replicas of any partition, because a
@@ -440,8 +412,8 @@ pub(super) fn notes(topic: &TopicFacts, terms: Terms) -> Vec<String> {
              since retention.bytes may let the load evict it."
         }
         Terms::Mixed if topic.number(RETENTION_KEY).is_none() => {
-            "Warning: the topic's retention is unknown. If it has a retention.bytes, the load may \
-             evict its other records. Its consumers will get generated records."
+            "The topic's retention is unknown, so only --max-write keeps the load from evicting its \
+             other records. Its consumers will get generated records."
         }
         Terms::Mixed if retention_bytes(topic).is_some() => {
             "The topic's consumers will get generated records. If the topic has other records, \

@@ -1,8 +1,9 @@
-//! Polls the cluster for the signs of [`harm`] during a load. Each broker has its own thread, and
-//! so has each cluster-wide check.
+//! Polls the cluster for the signs of [`harm`] during a verdict's load, or during all loads of a
+//! workload. Each broker has its own thread, and so has each cluster-wide check.
 
 use std::io;
 use std::ops::Range;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -16,6 +17,7 @@ use super::old_connection::OldConnection;
 use super::other_topics::{Listings, OtherTopics};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::current_load::{CurrentLoad, WatchedLoad};
 use crate::load::client::endpoint::{Endpoint, LogEdge};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::inspection::{Inspection, LiveBroker};
@@ -49,10 +51,11 @@ pub(super) fn knock(
     broker.connect(&Access { login: None, ..access.clone() }, timeout)
 }
 
-pub(super) struct WatchedLoad {
-    pub(super) gauges: Arc<LoadGauges>,
-    pub(super) records_per_s: f64,
-    pub(super) partitions: u32,
+pub(super) struct Watch {
+    pub(super) current: CurrentLoad,
+    /// The flag that ends all loads of a workload. This is `None` for a verdict, of which a sign
+    /// ends only the one load, since a capacity search may continue.
+    pub(super) workload_stop: Option<Arc<AtomicBool>>,
     /// The seconds that a record may wait before it counts as behind schedule.
     pub(super) allowed_s: f64,
     /// The cluster's other topics; `None` if they are not watched or cannot be listed.
@@ -69,7 +72,7 @@ pub(super) struct Watcher {
 }
 
 struct Shared {
-    load: WatchedLoad,
+    watch: Watch,
     access: Access,
     started: Instant,
     harm: Mutex<Harm>,
@@ -83,6 +86,16 @@ struct BrokerWatch {
     standing: OldConnection,
     is_denied: bool,
     sight: Readings,
+    /// The loads that the broker's followers have not fully replicated, followed by the current one.
+    loads: Vec<FollowedLoad>,
+}
+
+struct FollowedLoad {
+    load: Arc<WatchedLoad>,
+    /// The end offset of each partition that the broker has acknowledged, at the latest reading.
+    ends: Vec<(i32, i64)>,
+    /// The time of the reading at which `ends` last changed.
+    grown_at: Instant,
 }
 
 /// Checks whether the advertised address of each leader that has acknowledged nothing really leads
@@ -97,13 +110,9 @@ struct RouteWatch {
 }
 
 impl Watcher {
-    pub(super) fn start(
-        access: &Access,
-        found: &Inspection,
-        load: WatchedLoad,
-    ) -> io::Result<Watcher> {
+    pub(super) fn start(access: &Access, found: &Inspection, watch: Watch) -> io::Result<Watcher> {
         let shared = Arc::new(Shared {
-            load,
+            watch,
             access: access.clone(),
             started: Instant::now(),
             harm: Mutex::default(),
@@ -128,17 +137,20 @@ impl Watcher {
         let of_topic = Arc::clone(&shared);
         let mut deletion = DeletionWatch::new(access.clone(), endpoints.clone());
         threads.add("deletion", INTERVAL, move |is_last| {
-            if of_topic.sign.get().is_none() && deletion.poll(&of_topic.load.gauges, is_last) {
+            if of_topic.sign.get().is_none()
+                && let Some(load) = of_topic.watch.current.get()
+                && (load.gauges.is_topic_replaced() || deletion.poll(&load.gauges, is_last))
+            {
                 of_topic.report(Some(Sign::TopicDeleted));
             }
         })?;
-        if !shared.load.is_in_use {
+        if !shared.watch.is_in_use {
             return Ok(Watcher { threads, shared });
         }
-        if let Some(others) = shared.load.others.clone() {
+        if let Some(others) = shared.watch.others.clone() {
             let shared = Arc::clone(&shared);
             let mut listings =
-                Listings::new(others, access.clone(), endpoints, shared.load.blind.clone());
+                Listings::new(others, access.clone(), endpoints, shared.watch.blind.clone());
             threads.add("other-topics", INTERVAL, move |is_last| {
                 if !is_last
                     && shared.sign.get().is_none()
@@ -156,7 +168,8 @@ impl Watcher {
                 timeout: answer_timeout(broker),
                 standing: OldConnection::default(),
                 is_denied: false,
-                sight: shared.load.blind.readings_of(spot),
+                sight: shared.watch.blind.readings_of(spot),
+                loads: Vec::new(),
             };
             threads.add("other-clients", INTERVAL, move |is_last| {
                 if !is_last && watch.shared.sign.get().is_none() {
@@ -164,16 +177,18 @@ impl Watcher {
                 }
             })?;
         }
-        let of_quotas = Arc::clone(&shared);
-        threads.add("quotas", INTERVAL / 2, move |_| of_quotas.report(of_quotas.throttling()))?;
+        let of_backlog = Arc::clone(&shared);
+        threads.add("backlog", INTERVAL / 2, move |_| of_backlog.check_backlog())?;
         Ok(Watcher { threads, shared })
     }
 
     /// Stops watching, and returns the reason for which the load was stopped, if any.
     pub(super) fn finish(self) -> Option<Sign> {
         drop(self.threads);
-        let WatchedLoad { gauges, records_per_s, blind, .. } = &self.shared.load;
+        let Watch { current, workload_stop, blind, .. } = &self.shared.watch;
         let watched = self.shared.sign.get().cloned();
+        let Some(load) = current.get().filter(|_| workload_stop.is_none()) else { return watched };
+        let (gauges, records_per_s) = (&load.gauges, load.records_per_s());
         if let Some(sign) = sign_of(gauges).or(watched.clone().filter(Sign::is_final)) {
             return Some(sign);
         }
@@ -206,43 +221,73 @@ pub(crate) fn sign_of(gauges: &LoadGauges) -> Option<Sign> {
 
 impl Shared {
     fn report(&self, sign: Option<Sign>) {
-        if let Some(sign) = sign {
-            self.sign.get_or_init(|| sign);
-            self.load.gauges.ask_to_stop();
+        let Some(sign) = sign.filter(|sign| !self.is_harmless(sign)) else { return };
+        self.sign.get_or_init(|| sign);
+        match &self.watch.workload_stop {
+            Some(stop) => stop.store(true, Relaxed),
+            None => self.watch.current.get().iter().for_each(|load| load.gauges.ask_to_stop()),
         }
+    }
+
+    /// Returns whether `sign` is a backlog that delays no application, since the cluster has none.
+    /// A workload may overload such a cluster on purpose, whereas a verdict has its answer by then.
+    fn is_harmless(&self, sign: &Sign) -> bool {
+        matches!(sign, Sign::FollowersBehind { .. } | Sign::BehindSchedule { .. })
+            && self.is_workload()
+            && self.watch.others.as_ref().is_some_and(|others| !others.may_have_applications())
+    }
+
+    fn is_workload(&self) -> bool {
+        self.watch.workload_stop.is_some()
     }
 
     fn apply(&self, rule: impl FnOnce(&mut Harm, f64) -> Option<Sign>) {
         self.report(rule(&mut lock(&self.harm), self.started.elapsed().as_secs_f64()));
     }
 
-    /// Returns the records per second by which the topic grows, including those of other load
-    /// generators (`--share`) and other producers.
-    fn offsets_per_s(&self) -> f64 {
-        let WatchedLoad { gauges, records_per_s, .. } = &self.load;
+    /// Returns the records per second by which the topic of `load` grows, including those of other
+    /// load generators (`--share`) and other producers.
+    fn offsets_per_s(&self, load: &WatchedLoad) -> f64 {
+        let (gauges, records_per_s) = (&load.gauges, load.records_per_s());
         let skipped = gauges.skipped_records.load(Relaxed) as f64 / gauges.read_fraction();
         let of_all_shares = gauges.read_partitions.count as f64 * records_per_s;
         of_all_shares.max(records_per_s + skipped / self.started.elapsed().as_secs_f64())
     }
 
-    fn throttling(&self) -> Option<Sign> {
-        let WatchedLoad { gauges, records_per_s, allowed_s, .. } = &self.load;
-        let now = clock::now();
-        let mut behind_s: f64 = 0.0;
-        if gauges.produce_throttle.is_in_force(now) {
-            behind_s = gauges.waiting_records.load(Relaxed) as f64 / records_per_s;
+    /// Checks how far the clients of the current load are behind, and whether a quota throttles them.
+    fn check_backlog(&self) {
+        let Some(load) = self.watch.current.get() else { return };
+        let (gauges, allowed_s, now) = (&load.gauges, self.watch.allowed_s, clock::now());
+        let waiting_s = gauges.waiting_records.load(Relaxed) as f64 / load.records_per_s();
+        let read_per_s = gauges.read_fraction() * self.offsets_per_s(&load);
+        let throttled_s = [
+            gauges.produce_throttle.is_in_force(now).then_some(waiting_s),
+            gauges
+                .fetch_throttle
+                .is_in_force(now)
+                .then(|| gauges.unread_records() as f64 / read_per_s),
+        ];
+        let throttled_s = throttled_s.into_iter().flatten().reduce(f64::max);
+        self.report(throttled_s.and_then(|behind_s| harm::on_throttle(behind_s, allowed_s)));
+        // A verdict's load is long and has a schedule, and it ends by itself under a backlog.
+        if !self.is_workload() {
+            return;
         }
-        if gauges.fetch_throttle.is_in_force(now) {
-            let read_per_s = gauges.read_fraction() * self.offsets_per_s();
-            behind_s = behind_s.max(gauges.unread_records() as f64 / read_per_s);
+        if throttled_s.is_some() {
+            self.apply(Harm::on_throttled);
         }
-        harm::on_throttle(behind_s, *allowed_s)
+        self.report(harm::on_backlog(waiting_s - allowed_s, load.duration));
+        let seconds = gauges.overdue_ms.load(Relaxed) as f64 / 1e3 - allowed_s;
+        self.apply(|harm, now_s| {
+            harm.on_overdue(now_s, seconds).then_some(Sign::BehindSchedule { seconds })
+        });
     }
 }
 
 impl RouteWatch {
     fn look(&mut self) {
-        let Shared { load, access, .. } = &*self.shared;
+        let Shared { watch, access, .. } = &*self.shared;
+        let Some(load) = watch.current.get() else { return };
         let Some(topic) = load.gauges.topic.get() else { return };
         // An acknowledgement from a broker confirms its address without a further request.
         self.pending.retain(|(broker, _)| load.gauges.acknowledged_by(broker.id).is_empty());
@@ -314,18 +359,57 @@ impl BrokerWatch {
         Ok(is_shown)
     }
 
-    fn read_lag(&self, client: &mut Client) -> Result<bool, ClientError> {
-        let WatchedLoad { gauges, partitions, .. } = &self.shared.load;
-        let ends = gauges.acknowledged_by(self.endpoint.id);
-        let Some(topic) = gauges.topic.get().filter(|_| !ends.is_empty()) else { return Ok(true) };
-        let marks = client.offsets(topic, ends.iter().map(|(index, _)| *index), LogEdge::Latest)?;
-        let lags = ends.iter().filter_map(|(index, end)| {
+    fn read_lag(&mut self, client: &mut Client) -> Result<bool, ClientError> {
+        let (shared, broker) = (&self.shared, self.endpoint.id);
+        let Some(current) = shared.watch.current.get() else { return Ok(true) };
+        if self.loads.last().is_none_or(|last| !Arc::ptr_eq(&last.load, &current)) {
+            let load = Arc::clone(&current);
+            self.loads.push(FollowedLoad { load, ends: Vec::new(), grown_at: Instant::now() });
+        }
+        let mut is_shown = true;
+        for index in (0..self.loads.len()).rev() {
+            let followed = &mut self.loads[index];
+            let lag = followed.read_lag(client, broker)?;
+            let records = lag.unwrap_or(0.0);
+            if records > 0.0 && shared.is_workload() {
+                let seconds = followed.grown_at.elapsed().as_secs_f64();
+                shared.apply(|harm, now_s| {
+                    harm.on_overdue(now_s, seconds)
+                        .then_some(Sign::FollowersBehind { broker, seconds })
+                });
+            }
+            if Arc::ptr_eq(&followed.load, &current) {
+                is_shown = lag.is_some();
+                let led =
+                    followed.ends.len().max(1) as f64 / current.gauges.partition_count() as f64;
+                let seconds = records / (led * shared.offsets_per_s(&current));
+                shared.apply(|harm, now_s| harm.on_lag(now_s, broker, seconds));
+            } else if records == 0.0 {
+                self.loads.remove(index);
+            }
+        }
+        Ok(is_shown)
+    }
+}
+
+impl FollowedLoad {
+    /// Returns the number of records that `broker` has acknowledged beyond its high watermarks, or
+    /// `None` if it does not reveal those.
+    fn read_lag(&mut self, client: &mut Client, broker: i32) -> Result<Option<f64>, ClientError> {
+        let gauges = &self.load.gauges;
+        let ends = gauges.acknowledged_by(broker);
+        if ends != self.ends {
+            (self.ends, self.grown_at) = (ends, Instant::now());
+        }
+        let Some(topic) = gauges.topic.get().filter(|_| !self.ends.is_empty()) else {
+            return Ok(Some(0.0));
+        };
+        let partitions = self.ends.iter().map(|(index, _)| *index);
+        let marks = client.offsets(topic, partitions, LogEdge::Latest)?;
+        let lags = self.ends.iter().filter_map(|(index, end)| {
             Some(end.saturating_sub(marks.get(index)?.ok()?).max(0) as f64)
         });
-        let own_per_s = self.shared.offsets_per_s() * ends.len() as f64 / f64::from(*partitions);
-        let seconds = lags.sum::<f64>() / own_per_s;
-        self.shared.apply(|harm, now_s| harm.on_lag(now_s, self.endpoint.id, seconds));
-        Ok(marks.values().any(Result::is_ok))
+        Ok(lags.reduce(|sum, lag| sum + lag))
     }
 }
 

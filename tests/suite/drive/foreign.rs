@@ -258,7 +258,7 @@ impl Foreign {
         let servers = format!("{}, {}", broken.local_addr().unwrap(), self.bootstrap);
         thread::spawn(move || broken.incoming().for_each(drop));
         Command::new(env!("CARGO_BIN_EXE_ackmark"))
-            .args(["drive", "t.toml", "--bootstrap", &servers])
+            .args(["drive", "t.toml", "--max-write=1GB", "--bootstrap", &servers])
             .args(flags)
             .env("ACKMARK_PASSWORD", "any")
             .current_dir(self.folder.path())

@@ -1,6 +1,7 @@
 //! `drive --topic` and `--topic-config`.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
@@ -13,9 +14,14 @@ use ackmark::internals::types::{ErrorCode, PartitionId};
 use ackmark::internals::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
 
 use super::foreign::{Foreign, Proxy};
-use super::in_use::{assert_ends, drive};
+use super::in_use::{self, assert_ends};
 use crate::client::{ackmark, ask, command, command_json};
 use crate::cluster::wait;
+
+/// Runs `drive` with the flag that a cluster needs if it hides its free space.
+fn drive(folder: &Path, bootstrap: SocketAddr, words: &str) -> (i32, String) {
+    in_use::drive(folder, bootstrap, &format!("{words} --max-write 1GB"))
+}
 
 /// A cluster with the topic `t`, whose two partitions broker 1 leads.
 fn with_topic() -> Foreign {
@@ -64,7 +70,8 @@ fn a_foreign_record_stops_the_load_and_bars_the_next_one() {
         (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
     let drive = |words| drive(folder.path(), bootstrap, words);
     assert_ends(drive("--need 20/s --topic misspelt"), &[2], &["does not exist"]);
-    assert_ends(drive("--need max --up-to 1MB/s --topic t"), &[2], &["needs --max-write"]);
+    let unbounded = in_use::drive(folder.path(), bootstrap, "--need max --up-to 1MB/s --topic t");
+    assert_ends(unbounded, &[2], &["brokers 1, 2 is unknown", "add --max-write"]);
     assert_ends(
         drive("--need 20/s --topic t --dry-run"),
         &[0],

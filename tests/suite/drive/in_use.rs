@@ -86,18 +86,33 @@ fn a_run_stops_before_the_volume_is_full_whoever_fills_it() {
 }
 
 #[test]
-fn an_old_cluster_that_hides_its_space_is_warned_of_and_still_judged() {
+fn an_old_cluster_that_hides_its_space_is_loaded_only_within_max_write() {
     let foreign = Foreign::start(Proxy::default());
     let folder = tempfile::tempdir().unwrap();
     let drive = |words| drive(folder.path(), foreign.bootstrap, words);
+    let workload = "name = 't'\nload = { mode = 'max', duration = '3m', batch_bytes = '64KiB', in_flight_max = 5 }";
+    fs::write(folder.path().join("t.toml"), workload).unwrap();
+    for words in ["--need 10/s", "--need 10/s --dry-run", "--need max --up-to 1MB/s", "t.toml"] {
+        assert_ends(drive(words), &[2], &["brokers 1, 2, 3 is unknown", "add --max-write"]);
+    }
+    assert_eq!(foreign.proxy.produced.load(Relaxed), 0);
+    let stopped = ["20.0 MB that --max-write allows", "deleted 1 topic"];
+    assert_ends(drive("t.toml --max-write 20MB"), &[3], &stopped);
+    let used = foreign.proxy.used_bytes.load(Relaxed);
+    assert!(used < 24_000_000 && foreign.topics(0).is_empty(), "{used}");
+
     let said = [
         "free space of brokers 1, 2, 3 is unknown",
         "led no partition",
         "could not see the free space",
     ];
-    assert_ends(drive("--need 10/s --budget 16s --partitions 2 --keep-topics"), &[0, 1, 5], &said);
+    assert_ends(
+        drive("--need 10/s --budget 16s --partitions 2 --keep-topics --max-write 1GB"),
+        &[0, 1, 5],
+        &said,
+    );
     let kept = format!("left by another run: {}", foreign.topics(1)[0]);
-    assert_ends(drive("--need 10/s --dry-run"), &[0], &[&kept]);
+    assert_ends(drive("--need 10/s --dry-run --max-write 1GB"), &[0], &[&kept]);
 }
 
 #[test]
@@ -146,13 +161,14 @@ fn a_load_keeps_within_a_connection_limit_and_stops_once_new_clients_are_shut_ou
     let bootstrap = foreign.bootstrap;
     let drive = |words| drive(folder.path(), bootstrap, words);
     assert_ends(
-        drive("--need 20/s --producers 30"),
+        drive("--need 20/s --producers 30 --max-write 1GB"),
         &[5],
         &["Broker 1 answered only", "use --producers"],
     );
     assert_eq!(proxy.produced.load(Relaxed), 0);
     thread::scope(|scope| {
-        let run = scope.spawn(|| drive("--need 20/s --budget 3m --driver-threads 1"));
+        let run =
+            scope.spawn(|| drive("--need 20/s --budget 3m --driver-threads 1 --max-write 1GB"));
         wait("the load", || proxy.produced.load(Relaxed) > 80);
         proxy.connections.fetch_add(24, Relaxed);
         assert_ends(
@@ -164,10 +180,36 @@ fn a_load_keeps_within_a_connection_limit_and_stops_once_new_clients_are_shut_ou
 }
 
 #[test]
+fn a_workload_keeps_within_a_connection_limit_and_stops_once_new_clients_are_shut_out() {
+    let foreign = Foreign::start(Proxy::with_connections_max(24));
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let workload =
+        "name = 't'\nload = { warmup = 0, duration = '1m', repeats = 3 }\nmatrix.rate = 20";
+    fs::write(folder.path().join("t.toml"), workload).unwrap();
+    let drive =
+        |flags: &str| drive(folder.path(), bootstrap, &format!("t.toml --max-write 1GB{flags}"));
+    assert_ends(drive(" --set connections=20"), &[2], &["broker 1 answered only", "--not-in-use"]);
+    assert_eq!(proxy.produced.load(Relaxed), 0);
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive(""));
+        wait("the load", || proxy.produced.load(Relaxed) > 40);
+        proxy.connections.fetch_add(24, Relaxed);
+        let said =
+            ["protect other clients", "broker 1 answered no new connection", "deleted 1 topic"];
+        assert_ends(run.join().unwrap(), &[3], &said);
+    });
+}
+
+#[test]
 fn a_search_that_cannot_delete_puts_all_its_loads_on_one_topic() {
     let foreign = Foreign::start(Proxy::without_deletion());
     let folder = tempfile::tempdir().unwrap();
-    let ended = drive(folder.path(), foreign.bootstrap, "--need max --up-to 20KB/s --budget 70s");
+    let ended = drive(
+        folder.path(),
+        foreign.bootstrap,
+        "--need max --up-to 20KB/s --budget 70s --max-write 1GB",
+    );
     let left = format!("topic {} was not deleted", foreign.topics(1)[0]);
     assert_ends(ended, &[0], &["left] 0.0102 MB/s", "holds at least 0.02 MB/s", &left]);
 }

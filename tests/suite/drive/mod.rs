@@ -26,6 +26,7 @@ use crate::client::{ackmark, command_json};
 use crate::cluster::{Cluster, Shape, wait};
 
 const KAFKA_KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
+const EXPIRY_KEY: &str = "retention.ms";
 const FLUSH_KEYS: [&str; 2] = ["flush.messages", "flush.ms"];
 const OTHER_KEYS: [&str; 4] =
     ["unclean.recovery.strategy", "ackmark.hwm.gate", "ackmark.isr.wait", "ackmark.isr.expand"];
@@ -105,8 +106,9 @@ fn refusal(frame: &[u8], forbidden: &[&str], seen: &Mutex<Vec<Vec<String>>>) -> 
     let mut is_refused = validate_only;
     let results = topics.into_iter().map(|topic| {
         let keys: Vec<String> = topic.configs.iter().map(|one| one.name.to_string()).collect();
-        let unknown =
-            keys.iter().find(|key| ![KAFKA_KEYS, FLUSH_KEYS].concat().contains(&key.as_str()));
+        let unknown = keys.iter().find(|key| {
+            ![&KAFKA_KEYS[..], &FLUSH_KEYS, &[EXPIRY_KEY]].concat().contains(&key.as_str())
+        });
         let is_forbidden = keys.iter().any(|key| forbidden.contains(&key.as_str()));
         is_refused |= unknown.is_some() || is_forbidden;
         let result = CreatableTopicResult::default().with_name(topic.name);
@@ -162,7 +164,11 @@ fn a_cluster_is_told_what_it_knows_and_what_it_was_not_told_is_named() {
     }
     assert!(KAFKA_KEYS.iter().all(|key| !told.contains(key)), "{told}");
     let created = kafka.created.lock().unwrap();
-    assert_eq!(*created, [KAFKA_KEYS], "one topic, and nothing created by asking");
+    assert_eq!(
+        *created,
+        [[&KAFKA_KEYS[..], &[EXPIRY_KEY]].concat()],
+        "one topic, and nothing created by asking"
+    );
 
     // Cells that differ only in what cannot be told would have the same name for nothing.
     let several = format!("{WORKLOAD}hwm_gate = [\"kip966\", \"legacy\"]\n");
@@ -187,6 +193,7 @@ fn a_cluster_of_ours_is_told_everything_wherever_it_was_started() {
     for key in KAFKA_KEYS.iter().chain(&OTHER_KEYS) {
         assert!(topic["configs"][key].is_string(), "{key}: {topic}");
     }
+    assert_eq!(topic["configs"][EXPIRY_KEY], "3660000", "an hour longer than the workload");
 }
 
 #[test]
@@ -204,7 +211,7 @@ fn a_setting_that_a_policy_forbids_is_left_out_and_durability_becomes_flush_sett
         assert!(errors.contains(&format!("{unclean} = false")), "{errors}");
         assert_eq!(
             *kafka.created.lock().unwrap(),
-            [[&[min_isr][..], flush_keys].concat()],
+            [[&[min_isr][..], flush_keys, &[EXPIRY_KEY]].concat()],
             "{errors}"
         );
     }
@@ -226,7 +233,7 @@ fn an_advertised_address_that_does_not_work_is_named_before_a_topic_is_created()
 }
 
 #[test]
-fn a_run_goes_on_when_its_bootstrap_broker_stops() {
+fn a_run_on_a_cluster_that_is_not_in_use_goes_on_when_its_bootstrap_broker_stops() {
     let mut cluster =
         Cluster::start(Shape { metrics: true, ..Shape::steady(DurabilityMode::PageCache) });
     let bootstrap = cluster.address(1);
@@ -234,8 +241,11 @@ fn a_run_goes_on_when_its_bootstrap_broker_stops() {
                     load = { repeats = 2, duration = '2s', retry = 'until-acknowledged' }\n\
                     matrix = { rate = 100, partitions = 3 }";
     let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("t.toml"), workload).unwrap();
     thread::scope(|scope| {
-        scope.spawn(|| drive(folder.path(), workload, bootstrap));
+        scope.spawn(|| {
+            in_use::drive(folder.path(), bootstrap, "t.toml --not-in-use --out out --keep-topics")
+        });
         wait("the load", || {
             cluster.broker_metrics(2).value("ackmark_broker_log_records_total") > 0.0
         });

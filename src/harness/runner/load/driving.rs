@@ -19,14 +19,17 @@ use crate::harness::runner::observe::stalls::ObservedStalls;
 use crate::harness::runner::plan::cell;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
+use crate::kafka::types::striping::Stripe;
 use crate::kafka::types::{Acks, ErrorCode};
 use crate::load::client::cluster_view::unfenced;
+use crate::load::client::current_load::{CurrentLoad, WatchedLoad};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::driver::controls::Controls;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::outcome::CellOutcome;
 use crate::load::driver::run::run_cell;
+use crate::load::driver::schedule::Arrivals;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::tap::Tap;
 use crate::load::driver::{self, Phase};
@@ -39,6 +42,9 @@ const REGISTER_TIMEOUT: Duration = Duration::from_secs(20);
 const REGISTER_POLL: Duration = Duration::from_millis(20);
 /// The timeout of one request for the unfenced brokers.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The standard deviations by which the number of Poisson arrivals may fall short of its mean
+/// before the missing records count as waiting.
+const POISSON_DEVIATIONS: f64 = 5.0;
 
 impl BlockRun<'_, '_> {
     /// Completes `spec` for this block's cluster and this machine's CPUs, and returns it with the
@@ -71,7 +77,8 @@ impl BlockRun<'_, '_> {
             spec.key_seed = external.load.key_seed;
             spec.start_at = external.load.start_at;
             controls.write_limit.clone_from(&external.load.write_limit);
-            controls.gauges.clone_from(&external.load.gauges);
+            let planned = external.load.gauges.clone();
+            controls.gauges = planned.or_else(|| Some(watch_anew(&external.load.current, &spec)));
         } else {
             spec.brokers = workload.cluster.brokers;
             let are_apart = workload.has_distance() || self.run.deployment.hosts().is_some();
@@ -284,14 +291,41 @@ impl BlockRun<'_, '_> {
     }
 }
 
+/// Makes the load of `spec` the one that the safety checks watch, and returns its new counters.
+fn watch_anew(current: &CurrentLoad, spec: &CellSpec) -> Arc<LoadGauges> {
+    let gauges = Arc::new(LoadGauges::new(spec.partitions, Stripe::default(), false, None));
+    let scheduled_per_s = match spec.load {
+        LoadMode::OpenLoop { rate, .. } => Some(rate.records_per_s()),
+        LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => None,
+    };
+    current.set(WatchedLoad {
+        gauges: Arc::clone(&gauges),
+        scheduled_per_s,
+        duration: spec.duration,
+    });
+    gauges
+}
+
 /// Publishes the load's topic and backlog in `gauges`, for the safety checks that protect an
 /// existing cluster. Returns whether those checks have asked for the load to stop.
 fn report_to(gauges: &LoadGauges, spec: &CellSpec, now: &driver::Progress) -> bool {
     gauges.topic.get_or_init(|| spec.topic.clone());
-    if let (LoadMode::OpenLoop { rate, .. }, Phase::Measuring) = (spec.load, now.phase) {
-        let due = rate.records_per_s() * now.elapsed.saturating_sub(spec.warmup).as_secs_f64();
-        let waiting = (due as u64).saturating_sub(now.records_acknowledged);
-        gauges.waiting_records.store(waiting, Ordering::Relaxed);
+    gauges.sent_ms.store(now.elapsed.min(now.load_length).as_millis() as u64, Ordering::Relaxed);
+    let is_overdue = now.phase == Phase::Draining && now.in_flight_batches > 0;
+    let overdue =
+        if is_overdue { now.elapsed.saturating_sub(now.load_length) } else { Duration::ZERO };
+    gauges.overdue_ms.store(overdue.as_millis() as u64, Ordering::Relaxed);
+    if let (LoadMode::OpenLoop { rate, arrivals }, Phase::Measuring) = (spec.load, now.phase) {
+        // The warm-up may have been extended beyond `spec.warmup`.
+        let measured = (now.elapsed + spec.duration).saturating_sub(now.load_length);
+        let mean = rate.records_per_s() * measured.as_secs_f64();
+        let due = match arrivals {
+            Arrivals::Uniform => mean,
+            Arrivals::Poisson => mean - POISSON_DEVIATIONS * mean.sqrt(),
+        };
+        let done =
+            if spec.acks == Acks::None { now.records_sent } else { now.records_acknowledged };
+        gauges.waiting_records.store((due as u64).saturating_sub(done), Ordering::Relaxed);
     }
     gauges.take_stop()
 }

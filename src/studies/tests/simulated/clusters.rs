@@ -113,6 +113,14 @@ pub(super) fn ask(
     Ok(measured?.survey)
 }
 
+/// Returns the bytes of the `--max-write` with which `error` ends, if it does.
+pub(super) fn suggested_max_write(error: &DriveError) -> Option<u64> {
+    let message = error.to_string();
+    let (_, size) = message.rsplit_once("--max-write ")?;
+    let scaled = |unit, bytes: u64| Some(bytes * size.strip_suffix(unit)?.parse::<u64>().ok()?);
+    scaled("MB", 1_000_000).or_else(|| scaled("GB", 1_000_000_000))
+}
+
 pub(super) fn draw(seed: u64) -> (Conditions, Need) {
     let mut dice = Dice::new(seed);
     let bytes_per_s = dice.between(5e6, 300e6);
@@ -151,7 +159,7 @@ enum Count {
     TooHigh,
 }
 
-fn capacity_of(conditions: &Conditions) -> f64 {
+pub(super) fn capacity_of(conditions: &Conditions) -> f64 {
     conditions.bytes_per_s.min(conditions.follower_bytes_per_s).min(conditions.quota_bytes_per_s)
 }
 
@@ -257,6 +265,25 @@ fn a_connection_limit_takes_only_producers_that_the_user_did_not_ask_for() {
     let Driven { cluster, printed, .. } = drive(&limited, &need, false);
     assert!(cluster.loads.borrow().is_empty());
     tests::assert_golden("cluster-without-connections", &printed);
+}
+
+#[test]
+fn unknown_free_space_is_refused_with_a_max_write_that_does_not_shorten_the_load() {
+    for (megabytes, budget_s, is_search) in
+        [(0.1, 20, false), (8.0, 60, false), (50.0, 900, false), (8.0, 180, true)]
+    {
+        let (need, budget) = (&need(megabytes), Duration::from_secs(budget_s));
+        let options = options(need, is_search);
+        let hiding = Running::new(Conditions { hides_space: true, ..HEALTHY });
+        let write_bytes_max =
+            suggested_max_write(&ask(&hiding, need, &options, budget).unwrap_err());
+        assert!(write_bytes_max.is_some() && hiding.writes.borrow().is_empty());
+
+        let showing = Running::new(HEALTHY);
+        ask(&showing, need, &options, budget).unwrap();
+        ask(&hiding, need, &Options { write_bytes_max, ..options }, budget).unwrap();
+        assert_eq!(hiding.writes, showing.writes);
+    }
 }
 
 #[test]

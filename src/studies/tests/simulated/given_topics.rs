@@ -84,16 +84,21 @@ fn score(seed: u64) -> Vec<Count> {
     let mut counts: Vec<_> = error.is_some().then_some(Count::Refused).into_iter().collect();
     counts.extend((lacks(Read) && !writes.is_empty()).then_some(Count::Unread));
     let may_write = !lacks(Describe) && !lacks(Write);
+    let mixes_blindly =
+        conditions.given.is_some_and(|given| given.mixes_records) && lacks(DescribeConfigs);
+    let is_unbounded =
+        (conditions.hides_space || mixes_blindly) && options.write_bytes_max.is_none();
     let Some(given) = conditions.given else {
-        assert!(if may_write { error.is_none() } else { writes.is_empty() }, "{context}");
+        assert!(
+            if may_write && !is_unbounded { error.is_none() } else { writes.is_empty() },
+            "{context}"
+        );
         return counts;
     };
     assert_eq!(cluster.admin_requests.get(), 0, "{context}");
     assert!(matches!(error, None | Some(DriveError::Unusable(_))), "{context}");
 
     let is_plain = given.partitions > 0 && !given.is_internal && !given.is_compacted;
-    let is_unbounded =
-        options.goal.is_some() && conditions.hides_space && options.write_bytes_max.is_none();
     let may_be_in_use = given.foreign_at_s == 0.0 || lacks(Read);
     let shows_limit = given.retention_bytes >= 0 && !lacks(DescribeConfigs);
     if !may_write || !is_plain || is_unbounded || (may_be_in_use && !given.mixes_records) {
@@ -109,7 +114,7 @@ fn score(seed: u64) -> Vec<Count> {
     });
     assert!(given.mixes_records || !has_mixed, "records were mixed; {context}");
     assert!(cluster.late_marks.get() <= 1, "it was marked again and again; {context}");
-    // With `--mix-records`, a `retention.bytes` that is not visible only causes a warning.
+    // With `--mix-records`, only the user's `--max-write` keeps to a hidden `retention.bytes`.
     let is_protected = shows_limit || !given.mixes_records;
     let has_evicted = cluster.logs.borrow().evicted_foreign_bytes > 0;
     assert!(!(is_protected && has_evicted), "records were evicted; {context}");
@@ -178,7 +183,8 @@ fn dry_run(conditions: Conditions, need: &Need, replication: Replication) -> Str
 fn the_summary_names_the_topic_its_consumers_and_what_was_neither_reached_nor_seen() {
     let given = Some(Given { partitions: 1, ..PLAIN });
     let conditions = Conditions { brokers: 5, hides_space: true, given, ..HEALTHY };
-    let mut options = options(&need(5.0), false);
+    let mut options =
+        Options { write_bytes_max: Some(10_000_000_000), ..options(&need(5.0), false) };
     options.settings.insert("subscriptions".to_owned(), "4".to_owned());
     assert_has(
         &printed_summary(conditions, &need(5.0), &options),

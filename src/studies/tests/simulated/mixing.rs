@@ -20,6 +20,7 @@ use crate::studies::drive::target::Prepared;
 use crate::studies::drive::topic::Replication;
 use crate::studies::drive::{DriveError, Question, verdict};
 use crate::studies::shared::need::Outcome;
+use crate::studies::shared::request::Options;
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::{questions, terminal_summary};
 
@@ -46,7 +47,8 @@ fn command(
     shares: u32,
 ) -> Result<Vec<Survey>, DriveError> {
     let need = &need(megabytes);
-    let options = &options(need, false);
+    let write_bytes_max = conditions.hides_space.then_some(250_000_000_000);
+    let options = &Options { write_bytes_max, ..options(need, false) };
     let question = Question { need, options, replication: Replication::default(), budget: BUDGET };
     let clusters: Vec<Running> =
         (0..shares).map(|_| Running::with_logs(conditions.clone(), Rc::clone(logs))).collect();

@@ -16,6 +16,7 @@ mod other_work;
 mod running;
 mod scheduler;
 mod shares;
+mod workloads;
 mod worlds;
 
 use std::cell::RefCell;

@@ -19,6 +19,8 @@ use super::logs::Logs;
 use super::machine::Simulated;
 use super::model::{Cluster, DriveState, Load, World};
 use crate::analysis::results::client_view::ClientView;
+use crate::analysis::results::folder;
+use crate::analysis::results::schema::INTERRUPTED;
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::runner::subject::TopicWishes;
@@ -45,6 +47,7 @@ use crate::studies::shared::machine::Machine;
 const PERIOD_S: f64 = 1e5;
 const CLIENT_CPUS: u32 = 4;
 const COMMIT_S: f64 = 0.002;
+const DRAIN_S: f64 = 5.0;
 const BATCH_BYTES: f64 = 15_360.0;
 const SEND_BUFFER_BYTES: f64 = 102_400.0;
 pub(super) const GIVEN_NAME: &str = "loadtest";
@@ -102,6 +105,8 @@ pub(super) struct Running {
     /// connections.
     pub(super) locked_out_s: Cell<f64>,
     pub(super) longest_lag_s: Cell<f64>,
+    /// The retention time of the topic that was validated last.
+    pub(super) expiry: Cell<Option<Duration>>,
     /// Each load's rate, and why it was stopped.
     pub(super) loads: RefCell<Vec<(f64, Option<Sign>)>>,
     /// The requests to validate, create or delete a topic.
@@ -176,6 +181,7 @@ impl Running {
             topics: RefCell::new(existing.into_iter().collect::<BTreeSet<_>>()),
             locked_out_s: Cell::default(),
             longest_lag_s: Cell::default(),
+            expiry: Cell::default(),
             loads: RefCell::default(),
             admin_requests: Cell::default(),
             writes: RefCell::default(),
@@ -245,6 +251,91 @@ impl Running {
         answer_timeout(&self.found.brokers[0]).as_secs_f64()
     }
 
+    /// Waits for the watcher's next poll, and connects to broker 1, to which the load has had
+    /// `connections` open since `began_s`.
+    fn knock(&self, previous: ConnectOutcome, connections: u32, began_s: f64) -> ConnectOutcome {
+        if previous != ConnectOutcome::ShutOut {
+            self.sleep(INTERVAL);
+        }
+        let mut knock = ConnectOutcome::Answered;
+        if self.is_away() {
+            self.pass(self.timeout_s());
+            knock = match self.is_away() {
+                true => ConnectOutcome::Silent,
+                false if connections >= self.free_connections() => ConnectOutcome::ShutOut,
+                false => ConnectOutcome::Answered,
+            };
+        } else if connections >= self.free_connections() {
+            self.pass(self.timeout_s());
+            knock = ConnectOutcome::ShutOut;
+            let is_by_surge = connections < self.conditions.free_connections;
+            let from_s =
+                if is_by_surge { began_s.max(self.conditions.surge_at_s) } else { began_s };
+            // A broker that is down answers nobody, so that time is not the load's fault.
+            let Range { start, end } = self.conditions.outage_s;
+            let away_s = (end.min(self.now_s.get()) - start.max(from_s)).max(0.0);
+            self.locked_out_s.update(|most| most.max(self.now_s.get() - from_s - away_s));
+        }
+        knock
+    }
+
+    /// Sends the `acks=1` loads of a workload one after another under the safety checks. Like a
+    /// consumer, each load waits for up to `DRAIN_S` until its records are replicated.
+    fn watch_workload(&self, workload: &Workload, external: &External) -> Option<Sign> {
+        let Conditions { bytes_per_s, quota_bytes_per_s, follower_bytes_per_s, .. } =
+            self.conditions;
+        let cell = workload.cells()[0];
+        let offered = cell.pacing.rate_per_s().unwrap() as f64 * cell.record_bytes as f64;
+        let accepted = offered.min(bytes_per_s).min(quota_bytes_per_s);
+        let is_throttled = accepted < offered && quota_bytes_per_s < bytes_per_s;
+        let duration = workload.load.duration;
+        let load_s = duration.as_secs_f64();
+        let began_s = self.now_s.get();
+        let (mut harm, mut knock) = (Harm::default(), ConnectOutcome::Answered);
+        // The bytes that the followers lack, and the time since which that lag has had no new bytes.
+        let (mut unreplicated, mut grown_at_s) = (0.0_f64, began_s);
+        for repeat in 0..workload.load.repeats {
+            self.topics.borrow_mut().insert(external.topic("cell", &repeat.to_string()));
+            let (from_s, mut sent, mut time_s) = (self.now_s.get(), 0.0, 0.0);
+            let is_busy =
+                |sent: f64, unreplicated: f64| sent < offered * load_s || unreplicated > 0.0;
+            while is_busy(sent, unreplicated) && time_s < load_s + DRAIN_S {
+                let before_s = self.now_s.get();
+                knock = self.knock(knock, cell.connections as u32 + 6, began_s);
+                let now_s = self.now_s.get();
+                time_s = now_s - from_s;
+                let bytes = (accepted * (now_s - before_s)).min(offered * load_s - sent);
+                sent = if bytes > 0.0 { sent + bytes } else { offered * load_s };
+                self.writes.borrow_mut().push((before_s..now_s, bytes));
+                unreplicated =
+                    (unreplicated + bytes - follower_bytes_per_s * (now_s - before_s)).max(0.0);
+                grown_at_s = if bytes > 0.0 { now_s } else { grown_at_s };
+                self.longest_lag_s.update(|most| most.max(unreplicated / offered));
+
+                let (at_s, waiting_s) = (now_s - began_s, time_s.min(load_s) - sent / offered);
+                let is_waiting = waiting_s > 1e-6;
+                let (idle_s, overdue_s) = (now_s - grown_at_s, time_s - load_s);
+                let signs = [
+                    harm.on_connect(at_s, 1, knock),
+                    harm.on_lag(at_s, 1, unreplicated / offered),
+                    harm.on_under_replicated(usize::from(
+                        self.is_away() && self.conditions.is_restart,
+                    )),
+                    (is_throttled && is_waiting).then(|| harm.on_throttled(at_s)).flatten(),
+                    harm::on_backlog(waiting_s, duration),
+                    (unreplicated > 0.0 && harm.on_overdue(at_s, idle_s))
+                        .then_some(Sign::FollowersBehind { broker: 1, seconds: idle_s }),
+                    (is_waiting && harm.on_overdue(at_s, overdue_s))
+                        .then_some(Sign::BehindSchedule { seconds: overdue_s }),
+                ];
+                if let Some(sign) = signs.into_iter().flatten().next() {
+                    return Some(sign);
+                }
+            }
+        }
+        None
+    }
+
     /// Runs `model` under the safety checks, until its load ends or they stop it.
     fn watch(
         &self,
@@ -257,28 +348,7 @@ impl Running {
         let mut harm = Harm::default();
         let mut knock = ConnectOutcome::Answered;
         while model.at.time < model.load_s {
-            if knock != ConnectOutcome::ShutOut {
-                self.sleep(INTERVAL);
-            }
-            knock = ConnectOutcome::Answered;
-            if self.is_away() {
-                self.pass(self.timeout_s());
-                knock = match self.is_away() {
-                    true => ConnectOutcome::Silent,
-                    false if connections >= self.free_connections() => ConnectOutcome::ShutOut,
-                    false => ConnectOutcome::Answered,
-                };
-            } else if connections >= self.free_connections() {
-                self.pass(self.timeout_s());
-                knock = ConnectOutcome::ShutOut;
-                let is_by_surge = connections < self.conditions.free_connections;
-                let from_s =
-                    if is_by_surge { began_s.max(self.conditions.surge_at_s) } else { began_s };
-                // A broker that is down answers nobody, so that time is not the load's fault.
-                let Range { start, end } = self.conditions.outage_s;
-                let away_s = (end.min(self.now_s.get()) - start.max(from_s)).max(0.0);
-                self.locked_out_s.update(|most| most.max(self.now_s.get() - from_s - away_s));
-            }
+            knock = self.knock(knock, connections, began_s);
             let time_s = self.now_s.get() - began_s;
             while model.at.time < time_s - 1e-6 {
                 model.advance(time_s - model.at.time);
@@ -348,7 +418,8 @@ impl Remote for Running {
         None
     }
 
-    fn probe(&self, _: &Workload, _: TopicWishes) -> Result<External, ClientError> {
+    fn probe(&self, _: &Workload, wishes: TopicWishes) -> Result<External, ClientError> {
+        self.expiry.set(wishes.expiry);
         self.admin_requests.update(|count| count + 1);
         self.reach()
     }
@@ -436,7 +507,12 @@ impl Remote for Running {
     fn load(&self, plan: Plan) -> Result<Loaded, DriveError> {
         let Conditions { round_trip_s, quota_bytes_per_s, ref outage_s, .. } = self.conditions;
         let Plan { workload, unbroken, external, .. } = plan;
-        let mut method = unbroken.unwrap();
+        let Some(mut method) = unbroken else {
+            let stop = self.watch_workload(&workload, &external);
+            let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+            result.status_reason = stop.as_ref().map(|_| INTERRUPTED.to_owned());
+            return Ok(Loaded { result, stop, start_offset_ms: None, end_readings: Vec::new() });
+        };
         let cell = workload.cells()[0];
         let records_per_s = cell.pacing.rate_per_s().unwrap() as f64;
         let bytes_per_s = records_per_s * cell.record_bytes as f64;
