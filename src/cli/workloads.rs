@@ -95,6 +95,9 @@ pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
 fn validated(name: &Path, overrides: &Overrides) -> Result<String, Failure> {
     let (workload, text) = overrides.read(name)?;
     workload.notes.iter().for_each(|note| super::say(&note.to_string()));
+    if let Some(open) = workload.differences.rule().unwaived() {
+        super::say(&format!("The printed workload differs from its source: {}.", open.causes()));
+    }
     Ok(secrets::masked_workload(&text))
 }
 

@@ -176,12 +176,16 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
 
 /// Returns the reason why nothing may be concluded from `result`, or `None` if it is sound.
 ///
-/// A sound result is complete, and has no failed records and samples in every cell, except cells
-/// with `acks=0`. `NOT_ENOUGH_REPLICAS` errors are accepted in a cell with injected outages.
+/// A sound result is complete, differs from its workload only in what was waived, and has no failed
+/// records and samples in every cell, except cells with `acks=0`.
+/// `NOT_ENOUGH_REPLICAS` errors are accepted in a cell with injected outages.
 pub fn unsound(result: &RunResult) -> Option<String> {
     let reason = |text: &Option<String>| text.as_deref().unwrap_or("no reason given").to_owned();
     if result.status == Status::Partial {
         return Some(format!("it is partial ({})", reason(&result.status_reason)));
+    }
+    if let Some(open) = result.differences.rule().unwaived() {
+        return Some(format!("it is inconclusive ({})", open.causes()));
     }
     result.cells.iter().find_map(|cell| {
         if cell.status == Status::Partial {

@@ -27,6 +27,7 @@ use crate::harness::deployment::child::end_with_parent;
 use crate::kafka::types::Engine;
 
 use super::super::exit::{Exit, Failure};
+use super::super::waive::WaiveFlag;
 use super::super::workloads::Overrides;
 use super::super::{directories, run, say, share};
 
@@ -46,6 +47,8 @@ pub struct Arguments {
     rounds: u16,
     #[command(flatten)]
     overrides: Overrides,
+    #[command(flatten)]
+    waive: WaiveFlag,
     /// Directory for the brokers' data, on the disk to measure
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
@@ -160,7 +163,11 @@ impl Arguments {
     /// Validates the workload, and writes it with its overrides but without its secrets into
     /// `folder`. Returns that copy or, if the workload has secrets, a complete one in memory.
     fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<WorkloadFile, Failure> {
-        let (workload, text) = self.overrides.read_or(file, "gate")?;
+        let (mut workload, text) = self.overrides.read_or(file, "gate")?;
+        // The copy has only what can be run, so the runs themselves cannot see these differences.
+        workload.differences.waive(&self.waive.names);
+        workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
+        workload.differences.rule().headline().iter().for_each(|sentence| say(sentence));
         workload.notes.iter().for_each(|note| say(&note.to_string()));
         let journals = workload.cluster.journal_directory.as_ref();
         directories::check_setting("cluster.journal_directory", journals)?;

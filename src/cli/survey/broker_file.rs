@@ -159,13 +159,13 @@ impl BrokerFile {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             self.tuning.insert(name.trim().to_owned(), value.trim().to_owned());
         }
-        let is_open = |open: &Difference| {
+        let is_open = |open: &&Difference| {
             let is_set = |(property, key, _): &(&str, &str, &str)| {
                 *property == open.name() && settings.contains_key(*key)
             };
             !self.tuning.contains_key(open.name()) && !SHARED.iter().any(is_set)
         };
-        need.setup.differences.extend(self.differences.iter().cloned().filter(is_open));
+        need.setup.differences.extend(self.differences.iter().filter(is_open).cloned());
         self.follow_flushes(need, has_modes);
         let mut followed = Vec::new();
         for (property, key, unit) in SHARED {

@@ -241,6 +241,8 @@ pub(crate) fn run_on(
     if let Some(cluster) = cluster {
         result.environment.cluster = cluster;
     }
+    let unsteady = differences::of_steady_state(workload, &result);
+    result.differences.extend(unsteady);
     if let Some(external) = external {
         let found = differences::of_result(&result, external, unbroken.is_some());
         result.differences.extend(found);

@@ -85,7 +85,8 @@ fn preconditioning_states_the_wear_and_leaves_nothing() {
 fn a_cell_that_never_fills_its_buffers_reports_its_last_window_as_a_burst() {
     let load = "warmup = '0s'\nrepeats = 1\nduration = 'steady'\nsteady_round = '1s'\nduration_max = '10s'";
     let ended = run(&[], &format!("name = 't'\nmatrix.rate = '200/s'\n{ALONE}[load]\n{load}"));
-    assert_eq!(ended.status, Some(0), "{}", ended.errors);
+    assert_eq!(ended.status, Some(5), "{}", ended.errors);
+    assert!(ended.report().contains("INCONCLUSIVE: the steady state"), "{}", ended.report());
     let cell = &ended.result().cells[0];
     let verdict = cell.steady_state.as_ref().unwrap();
     assert_eq!((verdict.state.as_str(), verdict.crossed.len()), ("burst", 0));

@@ -309,6 +309,12 @@ fn results_with_failures_are_not_sound() {
     let mut partial = sound.clone();
     partial.status = Status::Partial;
     assert!(gate::unsound(&partial).unwrap().contains("partial"));
+    let mut differing = sound.clone();
+    let stored = r#"{"found": [{"name": "a", "cause": "a is 1", "remedy": ""}]}"#;
+    differing.differences = serde_json::from_str(stored).unwrap();
+    assert_eq!(gate::unsound(&differing).unwrap(), "it is inconclusive (a is 1)");
+    differing.differences.waive(&["a".to_owned()]);
+    assert_eq!(gate::unsound(&differing), None);
     let mut empty = sound;
     empty.cells[0].latency.acknowledged.count = 0;
     assert!(gate::unsound(&empty).unwrap().contains("no samples"));

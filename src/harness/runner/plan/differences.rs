@@ -1,4 +1,5 @@
-//! Finds the settings of a workload that a cluster which was started elsewhere does not run with.
+//! Finds the differences between a workload and its run, which arise mostly on a cluster that was
+//! started elsewhere.
 
 use std::path::Path;
 use std::time::Duration;
@@ -109,6 +110,19 @@ pub(in crate::harness::runner) fn of_result(
         found.extend(cell.observation(MIN_ISR).and_then(|seen| unknown_min_isr(seen, external)));
     }
     found
+}
+
+/// Returns a difference if `workload` asks for the steady state, and a cell of `result` ended before
+/// reaching it.
+pub(in crate::harness::runner) fn of_steady_state(
+    workload: &Workload,
+    result: &RunResult,
+) -> Option<Difference> {
+    let mut states = result.cells.iter().filter_map(|cell| cell.steady_state.as_ref());
+    (workload.load.until_steady && states.any(|state| !state.reasons.is_empty())).then(|| {
+        let cause = "the steady state was asked for, but a cell ended before reaching it";
+        Difference::new("steady", cause, "raise load.duration_max or the rate")
+    })
 }
 
 /// Returns a difference if the cluster neither accepted the topic's min ISR nor revealed its own.

@@ -239,6 +239,25 @@ fn whatever_ends_a_search_early_is_named_beside_at_least() {
 }
 
 #[test]
+fn a_search_that_broke_down_is_inconclusive_although_a_load_held() {
+    let (_, Answer { mut survey, .. }) = search(
+        &synced(World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() }, 500.0)
+            .with("--budget 30s"),
+    );
+    for (end, outcome, start) in [
+        (End::Budget, Outcome::Holds, "CAPACITY: holds"),
+        (End::Unhealthy, Outcome::Inconclusive, "INCONCLUSIVE: the search was ended by a cluster"),
+        (End::Error, Outcome::Inconclusive, "INCONCLUSIVE: the search was ended by a run"),
+    ] {
+        let capacity = survey.record.capacity.as_mut().unwrap();
+        capacity.ended_by = end;
+        assert_eq!(capacity.outcome(), outcome);
+        let printed = crate::studies::tests::printed_summary(&survey);
+        assert!(printed.starts_with(start), "{printed}");
+    }
+}
+
+#[test]
 fn a_limit_below_one_sync_fails_at_the_lightest_load_within_seconds_of_each() {
     let (capacity, answer) = search(&synced(World { sync_s: 10e-3, ..World::default() }, 5.0));
     assert_eq!(capacity.outcome(), Outcome::Fails, "{}", answer.printed);
