@@ -222,6 +222,8 @@ impl Trace {
     }
 
     /// Returns the remembered advances of the high watermark to an offset in `(after, until]`.
+    /// Returns none if some of them may be forgotten, since a consumer would take the oldest
+    /// remembered advance for that of all earlier records, and so understate their wait.
     pub(super) fn steps(
         &self,
         after: Offset,
@@ -229,6 +231,7 @@ impl Trace {
     ) -> impl Iterator<Item = HighWatermarkStep> {
         // Search from the newest step, because most consumers read at the end of the log.
         let newer = self.steps.iter().rev().take_while(|step| step.high_watermark > after).count();
+        let newer = if newer == STEPS_MAX { 0 } else { newer };
         let newer = self.steps.range(self.steps.len() - newer..).copied();
         newer.take_while(move |step| step.high_watermark <= until)
     }
@@ -326,6 +329,15 @@ mod tests {
         };
         assert_eq!(durable(9, 10), None, "a duplicate of the second batch");
         assert_eq!([durable(2, 10), durable(3, 20), durable(1, 0)], [6, 0, 5].map(Some));
+    }
+
+    #[test]
+    fn records_whose_commit_is_forgotten_get_no_later_time() {
+        let mut trace = Trace::new(CLOCK);
+        let end = STEPS_MAX as i64 + 10;
+        (1..=end).for_each(|offset| trace.committed(Offset(offset), MonotonicTime(offset as u64)));
+        let first = |after| trace.steps(Offset(after), Offset(end)).next().map(|step| step.at.0);
+        assert_eq!([first(3), first(11)], [None, Some(12)]);
     }
 
     #[test]

@@ -332,13 +332,7 @@ fn read(
         every: optional("fault.every", &raw.every)?,
         lasts: optional("fault.for", &raw.lasts)?,
     };
-    if let Some(at) = &raw.at
-        && fault.at >= load.duration
-    {
-        let shown = units::show_duration(load.duration);
-        let problem = format!("must be shorter than load.duration, which is {shown}");
-        return Err(source.refused("fault.at", at.span(), at.get_ref(), problem));
-    }
+    check_start(source, ("fault.at", &raw.at), fault.at, load)?;
     if let (Some(every), Some(written)) = (fault.every, &raw.every)
         && fault.lasts.is_none_or(|lasts| lasts >= every)
     {
@@ -347,6 +341,19 @@ fn read(
     }
     raw.check_repetitions(source, fault.every, load.duration.saturating_sub(fault.at))?;
     Ok(fault)
+}
+
+/// Checks that a fault or a group event that begins at `at` does so before the load ends.
+pub(super) fn check_start(
+    source: &Source<'_>,
+    (key, written): (&str, &Field),
+    at: Duration,
+    load: &Load,
+) -> Result<(), ConfigError> {
+    let Some(written) = written.as_ref().filter(|_| at >= load.duration) else { return Ok(()) };
+    let shown = units::show_duration(load.duration);
+    let problem = format!("must be shorter than load.duration, which is {shown}");
+    Err(source.refused(key, written.span(), written.get_ref(), problem))
 }
 
 fn kind(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use toml::Spanned;
 
-use crate::config::keys::rebalance::event::{GroupEvent, GroupEventKind, MemberRole};
+use crate::config::keys::rebalance::event::{Act, GroupEvent, GroupEventKind, MemberRole, steps};
 use crate::config::keys::rebalance::group::{Group, OffsetsTopic, Policy};
 use crate::config::keys::rebalance::upgrade;
 use crate::config::keys::rebalance::varied::Varied;
@@ -14,7 +14,7 @@ use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{MatrixReader, Raw, RawLists, Reader};
 use crate::config::units;
 
-use super::fault::RawFault;
+use super::fault::{RawFault, check_start};
 use super::{Cluster, Load};
 
 /// A consumer group that reads the load's records, with the membership changes that it undergoes.
@@ -106,6 +106,7 @@ pub(super) fn read(
         if let (Some(problem), Some(kind)) = (problem, &table.get_ref().kind) {
             return Err(source.refused("group_event.kind", kind.span(), kind.get_ref(), problem));
         }
+        check_within_load(source, table.get_ref(), events[index], group.members, load)?;
     }
     events.sort_by_key(|event| event.at);
     Ok(GroupExperiment { group, varied, events })
@@ -167,14 +168,34 @@ fn event_of(
         let problem = format!("has no effect when group_event.kind = \"{}\"", kind.name());
         return Err(source.refused(key, span, value, problem));
     }
-    if let Some(at) = &raw.at
-        && event.at >= load.duration
-    {
-        let shown = units::show_duration(load.duration);
-        let problem = format!("must be shorter than load.duration, which is {shown}");
-        return Err(source.refused("group_event.at", at.span(), at.get_ref(), problem));
-    }
+    check_start(source, ("group_event.at", &raw.at), event.at, load)?;
     Ok(event)
+}
+
+/// Checks that `event` reaches all of its members before the load ends, and that the members of a
+/// bounce also return by then.
+fn check_within_load(
+    source: &Source<'_>,
+    raw: &RawGroupEvent,
+    event: GroupEvent,
+    members: usize,
+    load: &Load,
+) -> Result<(), ConfigError> {
+    let is_bounce = event.kind == GroupEventKind::Bounce || event.kind.takes_all();
+    let steps = steps(&[event], members);
+    let last = |act| steps.iter().rfind(|step| step.act == act).map(|step| step.at);
+    for (key, written, at, what) in [
+        ("group_event.every", &raw.every, last(Act::Begin), "reach its last member"),
+        ("group_event.for", &raw.lasts, last(Act::End).filter(|_| is_bounce), "end"),
+    ] {
+        if let (Some(written), Some(at)) = (written, at.filter(|at| *at >= load.duration)) {
+            let [at, duration] = [at, load.duration].map(units::show_duration);
+            let problem =
+                format!("the event would {what} at {at}, but load.duration is only {duration}");
+            return Err(source.refused(key, written.span(), written.get_ref(), problem));
+        }
+    }
+    Ok(())
 }
 
 /// The fault kinds that can target a member, each with its group event. A stopped member leaves
@@ -197,6 +218,7 @@ fn fault_of(
     let kind = source.needed_in(start, "fault.kind", &raw.kind, units::choice(&FAULTS))?;
     let role = units::choice(&MemberRole::ALL);
     let at = source.needed_in(start, "fault.at", &raw.at, units::duration)?;
+    check_start(source, ("fault.at", &raw.at), at, load)?;
     let every = source.or("fault.every", &raw.every, None, lasts)?;
     let during = load.duration.saturating_sub(at);
     raw.check_repetitions(source, every, during)?;
@@ -210,7 +232,7 @@ fn fault_of(
     Ok(GroupEvent {
         kind,
         target: source.needed_in(start, "fault.target", &raw.target, role)?,
-        count: usize::try_from(times).unwrap_or(usize::MAX).max(1),
+        count: usize::try_from(times).unwrap_or(usize::MAX),
         at,
         every: every.unwrap_or_default(),
         lasts,

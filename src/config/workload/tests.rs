@@ -148,6 +148,36 @@ fn a_fault_on_group_members_repeats_no_more_often_than_one_on_nodes() {
 }
 
 #[test]
+fn whatever_would_happen_after_the_load_is_refused() {
+    let problem = |table: &str, keys: &str| {
+        let keys = keys.replace(", ", "\n");
+        let text =
+            format!("name = 'n'\nload.duration = '9s'\ngroup.members = 3\n[[{table}]]\n{keys}");
+        read(&text).err().map(|error| error.to_string())
+    };
+    let (fault, event) = ("fault", "group_event");
+    for (table, keys, key) in [
+        (fault, "kind = 'kill', target = 'leader', at = '9s'", "fault.at"),
+        (fault, "kind = 'kill', target = 'group-member', at = '9s'", "fault.at"),
+        (event, "kind = 'join', at = '9s'", "group_event.at"),
+        (event, "kind = 'join', at = '1s', count = 3, every = '4s'", "group_event.every"),
+        (event, "kind = 'rolling', at = '1s', every = '4s', for = '1s'", "group_event.every"),
+        (event, "kind = 'rolling', at = '1s', every = '3s', for = '2s'", "group_event.for"),
+        (event, "kind = 'bounce', at = '1s', for = '8s'", "group_event.for"),
+    ] {
+        let problem = problem(table, keys).expect(keys);
+        assert!(problem.contains(key) && problem.contains("load.duration"), "{problem}");
+    }
+    for (table, keys) in [
+        (fault, "kind = 'kill', target = 'group-member', at = '8s', every = '2s', for = '1s'"),
+        (event, "kind = 'rolling', at = '1s', every = '3s', for = '1s'"),
+        (event, "kind = 'pause', at = '1s', for = '1h'"),
+    ] {
+        assert_eq!(problem(table, keys), None);
+    }
+}
+
+#[test]
 fn the_controller_path_is_chosen_by_the_workload() {
     let plain = read("name = \"n\"").expect("a good workload").cluster;
     assert_eq!((plain.controllers, plain.election), (1, ElectionConfig::plain()));

@@ -182,7 +182,9 @@ impl<'a> CellRun<'a> {
             LoadMode::OpenLoop { rate, .. } => Some(rate.records_per_s()),
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => None,
         };
-        let waits = self.recorder.take_waits(at);
+        let trackers = self.trackers.local.iter();
+        let unread = trackers.filter_map(|tracker| tracker.oldest_awaited(self.spec.acks));
+        let waits = self.recorder.take_waits(unread, at);
         let mut outcome = self.recorder.finish(at, asked_records_per_s, interrupted);
         merge::limit_to_delivered(self.spec, &mut outcome, &consumer);
         let mut producer = self.producers.evidence();

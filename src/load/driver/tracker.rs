@@ -7,7 +7,7 @@
 
 use std::collections::VecDeque;
 
-use crate::kafka::types::{ClockId, HighWatermarkStep, MonotonicTime, Offset};
+use crate::kafka::types::{Acks, ClockId, HighWatermarkStep, MonotonicTime, Offset};
 use crate::load::driver::labels::Labels;
 use crate::runtime::measure::clock;
 use crate::runtime::measure::clocks::Clocks;
@@ -39,6 +39,8 @@ pub struct Tracker {
     next_offset: Offset,
     acknowledged_end: Offset,
     sent: VecDeque<Sent>,
+    /// The highest sequence number with which a received batch began.
+    last_received: Option<u64>,
     pub(super) labels: Labels,
     steps: VecDeque<HighWatermarkStep>,
     clock: ClockId,
@@ -67,6 +69,7 @@ impl Tracker {
             next_offset: Offset::ZERO,
             acknowledged_end: Offset::ZERO,
             sent: VecDeque::new(),
+            last_received: None,
             labels: Labels::default(),
             steps: VecDeque::new(),
             clock: clock::clock_id(),
@@ -119,6 +122,13 @@ impl Tracker {
         self.sent.is_empty()
     }
 
+    /// Returns the intended send time of the oldest batch that the consumer still awaits. A batch
+    /// that later ones have overtaken is lost or failed, and so is not awaited.
+    pub(super) fn oldest_awaited(&self, acks: Acks) -> Option<MonotonicTime> {
+        let next = self.sent.iter().find(|sent| Some(sent.first_sequence) > self.last_received)?;
+        (acks == Acks::None || !self.has_all_acknowledged()).then(|| next.dues.oldest())
+    }
+
     /// Returns whether a leader has reported the times at which its high watermark advanced.
     /// Otherwise the consumer's receipt is the only evidence of a commit.
     pub fn is_traced(&self) -> bool {
@@ -148,6 +158,7 @@ impl Tracker {
             return None;
         }
         self.next_offset = end;
+        self.last_received = self.last_received.max(Some(first_sequence));
         if std::mem::take(&mut self.is_overtaken) {
             self.sent.retain(|sent| sent.first_sequence >= first_sequence);
         }
@@ -271,6 +282,19 @@ mod tests {
         assert!(tracker.has_all_acknowledged() && tracker.has_all_sent());
         tracker.resume_at(Offset(3));
         assert_eq!(tracker.next_offset(), Offset(3), "the log was truncated");
+    }
+
+    #[test]
+    fn only_what_can_still_arrive_is_awaited() {
+        let mut tracker = Tracker::new();
+        for sequence in [0, 3, 6] {
+            let at = MonotonicTime(sequence);
+            tracker.sent(sequence, Dues::together(at, 3), at);
+        }
+        tracker.received(3, Offset(3));
+        assert_eq!(tracker.oldest_awaited(Acks::Leader), None, "the last batch failed");
+        tracker.acknowledged(Offset(6));
+        assert_eq!(tracker.oldest_awaited(Acks::Leader), Some(MonotonicTime(6)));
     }
 
     #[test]

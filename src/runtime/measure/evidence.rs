@@ -24,6 +24,7 @@ impl LoadEvidence {
     pub(crate) fn merge(&mut self, other: LoadEvidence) {
         let LoadEvidence { producer, consumer, threads, waits, long_outage: _ } = other;
         self.waits.consumed.extend(waits.consumed);
+        self.waits.unread.extend(waits.unread);
         self.waits.given_up.extend(waits.given_up);
         self.waits.refused.extend(waits.refused);
 
@@ -56,6 +57,8 @@ impl LoadEvidence {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WaitEvidence {
     pub(crate) consumed: Vec<Range<u64>>,
+    /// The waits of the batches that the consumer still lacked when the cell ended.
+    pub(crate) unread: Vec<Range<u64>>,
     /// For each batch that was given up, the time until its last attempt failed, or until the wait
     /// for outstanding responses after the load (the drain) ended.
     pub(crate) given_up: Vec<Range<u64>>,

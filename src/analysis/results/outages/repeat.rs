@@ -77,7 +77,7 @@ pub(super) fn outages(
         zero_ns,
         length_ns,
         writes: waits(acknowledged.collect(), &evidence.given_up),
-        reads: waits(evidence.consumed.clone(), &[]),
+        reads: waits(evidence.consumed.clone(), &evidence.unread),
         refused: &evidence.refused,
         events,
         pauses,

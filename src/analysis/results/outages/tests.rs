@@ -22,6 +22,8 @@ struct Scene {
     faults: Vec<(&'static str, Range<u64>)>,
     /// The periods in which records are held back. A record that is due in one arrives at its end.
     held: Vec<Range<u64>>,
+    /// The time from which records are acknowledged but never reach the consumer.
+    unread_from: Option<u64>,
     events: Vec<IsrEventKind>,
     machine_pauses: Vec<Range<u64>>,
     /// The time at which the controller unfenced the paused nodes.
@@ -62,7 +64,13 @@ impl Scene {
             lost_before: 0,
             kind: kind.clone(),
         }));
-        let waits = WaitEvidence { consumed, refused: vec![(356 * MS, 7)], given_up: Vec::new() };
+        let is_read = |wait: &Range<u64>| self.unread_from.is_none_or(|ms| wait.start < ms * MS);
+        let waits = WaitEvidence {
+            consumed: consumed.into_iter().filter(is_read).collect(),
+            unread: self.unread_from.iter().map(|ms| ms * MS..9_000 * MS).collect(),
+            refused: vec![(356 * MS, 7)],
+            given_up: Vec::new(),
+        };
         let evidence =
             LoadEvidence { waits, long_outage: self.long.clone(), ..LoadEvidence::default() };
         let mut window = SteadyWindow::default();
@@ -189,6 +197,13 @@ fn an_outage_that_lasts_into_the_next_has_not_recovered() {
     let recovered: Vec<_> =
         scene.outages(Acks::All).iter().map(|outage| outage.recovered).collect();
     assert_eq!(recovered, [false, true, false, true]);
+}
+
+#[test]
+fn reads_that_never_resume_are_held_until_the_load_ends() {
+    let scene = Scene { unread_from: Some(100), ..one_follower(4_000, 3) };
+    let outage = &scene.outages(Acks::Leader)[0];
+    assert_eq!((outage.reads.as_ref().unwrap().held_ns, outage.recovered), (3_900 * MS, false));
 }
 
 #[test]

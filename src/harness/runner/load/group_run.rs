@@ -13,10 +13,11 @@ use crate::config::workload::{
 use crate::harness::deployment::embedded::Cluster;
 use crate::harness::deployment::member::Member;
 use crate::harness::machine::ProcessUse;
-use crate::kafka::types::MonotonicTime;
+use crate::kafka::types::{MonotonicTime, Offset, PartitionId};
 use crate::load::client::cluster_view;
 use crate::load::driver::group::run::{Membership, Order, Standing};
 use crate::load::driver::group::spec::GroupSpec;
+use crate::load::driver::group::unread::readable_since_ns;
 use crate::load::driver::spec::CellSpec;
 use crate::runtime::measure::clock;
 use crate::runtime::measure::group::account::{Account, Happening};
@@ -215,7 +216,8 @@ impl<'a> GroupRun<'a> {
         let Some(hosts) = self.hosts.take() else { return Ok(None) };
         let coordinator_memory_bytes = self.coordinator_memory_bytes(cluster);
         let observed = hosts.finish()?;
-        let readings = Reading::of_all(&observed, self.spec.partitions as usize);
+        let mut readings = Reading::of_all(&observed, self.spec.partitions as usize);
+        self.add_unread(cluster, &mut readings, until);
         let mut happenings: Vec<Happening> =
             std::mem::take(&mut self.happenings).into_values().chain(faults).collect();
         happenings.sort_by_key(|one| one.at_ns);
@@ -223,6 +225,21 @@ impl<'a> GroupRun<'a> {
         let lost_offsets = self.lost_offsets(cluster, &readings);
         let group = self.spec.group;
         Ok(Some(Watched { readings, account, lost_offsets, coordinator_memory_bytes, group }))
+    }
+
+    /// Adds to each partition's reading the wait of the records that no member processed. The
+    /// members cannot report it, since they learn of a record only by reading it.
+    fn add_unread(&self, cluster: &Cluster, readings: &mut [Reading], until: MonotonicTime) {
+        let topic = self.spec.topic.as_str();
+        let described = cluster.ask(Some(topic)).unwrap_or_default().partitions;
+        for ((index, reading), described) in (0..).zip(readings).zip(described) {
+            let leader = described.leader.and_then(|leader| cluster.broker(leader)?.address());
+            let (partition, offset) = ((topic, PartitionId(index)), Offset(reading.end_offset()));
+            let ask = |leader| readable_since_ns(leader, partition, offset, REQUEST_TIMEOUT);
+            if let Some(visible_ns) = leader.and_then(ask) {
+                reading.leave_unread(visible_ns, until.0);
+            }
+        }
     }
 
     fn coordinator_memory_bytes(&self, cluster: &Cluster) -> Option<u64> {

@@ -395,12 +395,19 @@ impl Recorder {
     }
 
     /// Takes the evidence of how long batches waited to be consumed or to fail. Call this once the
-    /// cell has ended, at `now`.
-    pub(super) fn take_waits(&mut self, now: MonotonicTime) -> WaitEvidence {
+    /// cell has ended, at `now`. `unread` has the intended send time of the oldest batch that the
+    /// consumer still awaits in each partition.
+    pub(super) fn take_waits(
+        &mut self,
+        unread: impl Iterator<Item = MonotonicTime>,
+        now: MonotonicTime,
+    ) -> WaitEvidence {
+        let unanswered = self.unanswered.iter().map(|(dues, _)| dues.oldest().0..now.0);
         let mut given_up = std::mem::take(&mut self.given_up).into_vec();
-        given_up.extend(self.unanswered.iter().map(|(dues, _)| dues.oldest().0..now.0));
+        given_up.extend(unanswered.clone());
         WaitEvidence {
             consumed: std::mem::take(&mut self.consumed).into_vec(),
+            unread: unread.map(|due| due.0..now.0).chain(unanswered).collect(),
             given_up,
             refused: std::mem::take(&mut self.refused).into_vec(),
         }

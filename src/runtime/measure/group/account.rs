@@ -10,6 +10,9 @@ use super::window::{PartitionPause, Window, stopped_world_ns};
 /// The time in nanoseconds after the group's last change during which effects are still attributed
 /// to an event.
 const SETTLED_NS: u64 = 1_000_000_000;
+/// The length in nanoseconds from which a pause at the end of the load counts as unfinished although
+/// the partition has an owner. A shorter one may be a delay of the machine.
+const STUCK_NS: u64 = 250_000_000;
 
 /// An event injected into the group or its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +41,9 @@ pub struct Cost {
     /// period is as long as `window`, but begins no earlier than the end of the previous event's
     /// window.
     pub quiet_ns: Vec<u64>,
+    /// The number of partitions whose pause had not ended when the load did. Their entries in
+    /// `felt` are only lower bounds.
+    pub unfinished_pauses: usize,
     /// The number of generations whose assignments were applied.
     pub rounds: u64,
     /// The number of members that applied the assignment of the last group generation in the
@@ -90,13 +96,13 @@ impl Account {
         happenings: &[Happening],
         until_ns: u64,
     ) -> Account {
-        let windows = windows(observed, happenings, until_ns);
+        let windows = windows(observed, readings, happenings, until_ns);
         let cost = |(index, happening): (usize, &Happening)| {
             let quiet_from_ns = match index.checked_sub(1) {
                 Some(before) => windows[before].until_ns,
                 None => 0,
             };
-            cost(observed, readings, happening, windows[index], quiet_from_ns)
+            cost(observed, readings, happening, windows[index], quiet_from_ns, until_ns)
         };
         let sum = |of: fn(&Reading) -> u64| readings.iter().map(of).sum();
         let mut answers_ns: BTreeMap<GroupApi, Vec<u64>> = BTreeMap::new();
@@ -128,8 +134,14 @@ impl Account {
 }
 
 /// Returns the period in which each event's effects are measured. It ends `SETTLED_NS` after the
-/// group's last change before the next event, or at the next event if that is sooner.
-fn windows(observed: &[Observed], happenings: &[Happening], until_ns: u64) -> Vec<Window> {
+/// group's last change before the next event, or later if a partition is still paused or has no
+/// owner then. It ends at the latest with the next event or the load.
+fn windows(
+    observed: &[Observed],
+    readings: &[Reading],
+    happenings: &[Happening],
+    until_ns: u64,
+) -> Vec<Window> {
     let window = |(index, happening): (usize, &Happening)| {
         let from_ns = happening.at_ns;
         let next_ns = happenings.get(index + 1).map_or(until_ns, |next| next.at_ns.min(until_ns));
@@ -142,7 +154,12 @@ fn windows(observed: &[Observed], happenings: &[Happening], until_ns: u64) -> Ve
         let changes = observed.iter().rev().filter(is_change);
         let last_ns = changes.map(|one| one.at_ns).find(|at_ns| *at_ns < next_ns);
         let settled_ns = last_ns.unwrap_or(0).max(from_ns) + SETTLED_NS;
-        Window { from_ns, until_ns: settled_ns.min(next_ns).max(from_ns) }
+        let resumed_ns = |reading: &Reading| match reading.owner_at(settled_ns) {
+            Some(_) => reading.pause_at(settled_ns).map_or(settled_ns, |gap| gap.until_ns),
+            None => next_ns,
+        };
+        let end_ns = readings.iter().map(resumed_ns).fold(settled_ns, u64::max);
+        Window { from_ns, until_ns: end_ns.min(next_ns).max(from_ns) }
     };
     happenings.iter().enumerate().map(window).collect()
 }
@@ -153,6 +170,7 @@ fn cost(
     happening: &Happening,
     window: Window,
     quiet_from_ns: u64,
+    load_until_ns: u64,
 ) -> Cost {
     let length_ns = window.until_ns - window.from_ns;
     let quiet_from_ns = quiet_from_ns.max(window.from_ns.saturating_sub(length_ns));
@@ -186,11 +204,19 @@ fn cost(
         };
         readings.iter().filter(has).count() as u64
     };
+    let is_unfinished = |reading: &&Reading| {
+        let pause = reading.pause_at(load_until_ns).filter(|_| window.until_ns == load_until_ns);
+        pause.is_some_and(|gap| {
+            reading.owner_at(load_until_ns).is_none()
+                || gap.within_ns(window.from_ns, load_until_ns) >= STUCK_NS
+        })
+    };
     Cost {
         kind: happening.kind.clone(),
         window,
         felt: readings.iter().map(|reading| window.felt(reading)).collect(),
         quiet_ns: readings.iter().map(|reading| quiet.felt(reading).pause_ns).collect(),
+        unfinished_pauses: readings.iter().filter(is_unfinished).count(),
         rounds: generations.len() as u64,
         members: generations.last_key_value().map_or(0, |(_, members)| members.len() as u64),
         transfers: readings.iter().map(|reading| window.transfers(reading)).sum(),
@@ -208,6 +234,29 @@ mod tests {
     use super::*;
 
     const MS: u64 = 1_000_000;
+
+    /// Returns the pause in ms of a partition whose member is disturbed at 1 s, and whether that
+    /// pause is unfinished. The partition's records wait from `unread_ms` until the load ends at 4 s.
+    fn last_pause(is_killed: bool, unread_ms: u64, next_event_ms: Option<u64>) -> (u64, bool) {
+        let seen = |at_ms: u64, what| Observed { member: 0, at_ns: at_ms * MS, what };
+        let mut observed = vec![seen(0, Sight::Started { partition: 0, generation: 1 })];
+        observed.extend(is_killed.then(|| seen(1_000, Sight::Gone)));
+        let mut readings = Reading::of_all(&observed, 1);
+        readings[0].leave_unread(unread_ms * MS, 4_000 * MS);
+        let happening = |ms| Happening { kind: String::new(), at_ns: ms * MS, away: Vec::new() };
+        let happenings: Vec<_> = [1_000].into_iter().chain(next_event_ms).map(happening).collect();
+        let cost = &Account::of(&observed, &readings, &happenings, 4_000 * MS).costs[0];
+        (cost.felt[0].pause_ns / MS, cost.unfinished_pauses == 1)
+    }
+
+    #[test]
+    fn a_pause_counts_although_it_has_not_ended() {
+        assert_eq!(last_pause(true, 1_010, None), (2_990, true));
+        assert_eq!(last_pause(false, 1_010, None), (2_990, true), "a member that is paused");
+        assert_eq!(last_pause(true, 3_900, None), (100, true), "a partition with few records");
+        assert_eq!(last_pause(true, 1_010, Some(3_500)), (2_490, false), "until the next event");
+        assert_eq!(last_pause(false, 3_950, None), (0, false), "the last records of the load");
+    }
 
     /// Two members own one partition each, and the second leaves for half a second and returns.
     #[test]

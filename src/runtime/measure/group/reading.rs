@@ -1,6 +1,7 @@
 //! How a consumer group read one partition during one repeat of a benchmark: which members owned
 //! it, and the gaps in which records were available but not read.
 
+use super::PAUSE_NOTED_NS;
 use super::observed::{Observed, Sight};
 
 /// A period in which one member owned the partition.
@@ -25,7 +26,7 @@ pub struct Gap {
     /// When the record became readable, or when the previous record was processed if that was
     /// later.
     pub from_ns: u64,
-    /// When the record was processed.
+    /// When the record was processed, or when the load ended if it never was.
     pub until_ns: u64,
 }
 
@@ -95,6 +96,26 @@ impl Reading {
         let in_holes: i64 =
             self.holes.iter().map(|&(from, to)| (to.min(self.committed) - from).max(0)).sum();
         (in_holes + (self.committed - self.end).max(0)).unsigned_abs()
+    }
+
+    /// Returns the offset after the last record that a member processed.
+    pub(crate) fn end_offset(&self) -> i64 {
+        self.end
+    }
+
+    /// Adds the gap of a record that was readable from `visible_ns` on, and was still unprocessed
+    /// when the load ended at `until_ns`.
+    pub(crate) fn leave_unread(&mut self, visible_ns: u64, until_ns: u64) {
+        let from_ns = visible_ns.max(self.last_read_ns);
+        if from_ns < until_ns {
+            self.gaps.push(Gap { from_ns, until_ns });
+        }
+    }
+
+    /// Returns the gap of more than [`PAUSE_NOTED_NS`] that lasted until `at_ns` or beyond.
+    pub(super) fn pause_at(&self, at_ns: u64) -> Option<&Gap> {
+        let gap = self.gaps.get(self.gaps.partition_point(|gap| gap.until_ns < at_ns))?;
+        (gap.from_ns < at_ns && gap.length_ns() > PAUSE_NOTED_NS).then_some(gap)
     }
 
     /// The partition's owner at `at_ns`.
