@@ -55,6 +55,10 @@ pub(super) fn run_workload(workload: &str) -> Ended {
 
 impl Ended {
     pub(super) fn result(&self) -> RunResult {
+        self.result_with_status(0)
+    }
+
+    pub(super) fn result_with_status(&self, status: i32) -> RunResult {
         let told = || format!("{}\n{}", self.errors, self.output);
         let entries = fs::read_dir(self.folder.path().join("out/t"));
         let results: Vec<PathBuf> = entries
@@ -62,7 +66,7 @@ impl Ended {
             .map(|entry| entry.expect("a readable folder").path())
             .collect();
         let result = folder::load(&results[0]).unwrap_or_else(|error| panic!("{error}"));
-        assert_eq!(self.status, Some(0), "{}", told());
+        assert_eq!(self.status, Some(status), "{}", told());
         assert_eq!(result.status, Status::Complete, "{}", told());
         let left = fs::read_dir(self.folder.path().join("data")).expect("it was ours").count();
         assert_eq!(left, 0, "the run's folder is removed");

@@ -130,6 +130,19 @@ fn members_that_the_coordinator_refuses_are_told_of() {
     }
 }
 
+#[test]
+fn a_pause_that_outlasts_the_load_counts_and_is_inconclusive() {
+    let workload = "name = 't'\n[cluster]\nsegment_bytes = '2MiB'\n\
+                    [load]\nwarmup = '2s'\nduration = '3s'\nrepeats = 1\n\
+                    [matrix]\npartitions = [4]\nrate = ['200/s']\nrecord_bytes = [64]\n\
+                    [group]\nmembers = 2\nsession_timeout = '60s'\n\
+                    [[group_event]]\nkind = 'kill'\nat = '500ms'\n";
+    let result = run_workload(workload).result_with_status(5);
+    let event = &group(&result.cells[0]).events[0];
+    let longest_us = event.felt.iter().map(|felt| felt.pause_us).max().unwrap();
+    assert!(2 * longest_us > 3_000_000 - event.at_us, "{event:?}");
+}
+
 /// The first cell's fault moves the leader of the offsets topic, which outlives that cell.
 #[test]
 fn every_cell_begins_with_the_same_coordinator() {

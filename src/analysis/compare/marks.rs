@@ -37,12 +37,16 @@ pub(crate) enum Mark {
     SizedThreads,
     /// Each of several load generators (`--share`) wrote to all partitions.
     AllPartitions,
+    /// The producers could run ahead of the consumers by at most the topic's retention.
+    LimitedLag,
+    /// The producers of an OpenMessaging Benchmark workload ran as independent clients.
+    OmbProducers,
     /// A mark on which no rule depends, such as a segment preparation or one of a later release.
     Other(String),
 }
 
 /// The marks that have no value, with their stored texts.
-const FIXED: [(Mark, &str); 9] = [
+const FIXED: [(Mark, &str); 11] = [
     (Mark::Journal, "journal"),
     (Mark::BrokerLinger, "linger per broker"),
     (Mark::Librdkafka, "client librdkafka"),
@@ -52,6 +56,8 @@ const FIXED: [(Mark, &str); 9] = [
     (Mark::ReusedBodies, "compressed bodies reused"),
     (Mark::SizedThreads, "threads sized to the load"),
     (Mark::AllPartitions, "shares on all partitions"),
+    (Mark::LimitedLag, "consumers within the retention"),
+    (Mark::OmbProducers, "OpenMessaging's producers"),
 ];
 
 impl Mark {

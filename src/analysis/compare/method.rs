@@ -2,8 +2,8 @@
 //! measured. A change of method can move metrics without being a regression.
 
 use crate::analysis::results::client_marks::{
-    ALL_PARTITIONS, APPLICATION_SETTINGS, JAVA_DEFAULTS, RECORD_WINDOW, REUSED_BODIES,
-    SIZED_THREADS,
+    ALL_PARTITIONS, APPLICATION_SETTINGS, CONSUMER_LAG, JAVA_DEFAULTS, OMB_PRODUCERS,
+    RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
 };
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -13,13 +13,15 @@ use super::comparable::{Kind, Obstacle};
 use super::marks::{Mark, Method};
 
 /// The observations that give a cell a mark without a value, in the order of a method's text.
-const MARKED_BY: [(&str, Mark); 6] = [
+const MARKED_BY: [(&str, Mark); 8] = [
     (RECORD_WINDOW, Mark::RecordWindow),
     (APPLICATION_SETTINGS, Mark::Application),
     (JAVA_DEFAULTS, Mark::JavaDefaults),
     (REUSED_BODIES, Mark::ReusedBodies),
     (SIZED_THREADS, Mark::SizedThreads),
     (ALL_PARTITIONS, Mark::AllPartitions),
+    (CONSUMER_LAG, Mark::LimitedLag),
+    (OMB_PRODUCERS, Mark::OmbProducers),
 ];
 
 /// Returns the method of `cell`, such as its log layout, segment preparation and batching, or
@@ -123,6 +125,7 @@ mod tests {
     use crate::analysis::compare::upgrade;
     use crate::analysis::results::folder;
     use crate::analysis::results::method::Procedure;
+    use crate::analysis::results::observed::Observation;
 
     /// Returns whether the regression gate's allowance for a changed load also covers a fixed rate,
     /// or `None` if the gate makes no such allowance.
@@ -193,6 +196,23 @@ mod tests {
         reread.workload = base.workload.clone();
         let same = upgrade::aligned(&base, &reread);
         assert_eq!(moves_rate(&same, &reread), None);
+    }
+
+    #[test]
+    fn the_producers_of_an_omb_workload_are_comparable_with_its_connections_and_excused_once() {
+        let mut base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        let load = [("client", json!("java")), ("producers", json!(0))];
+        base.workload.load.extend(load.map(|(key, value)| (key.to_owned(), value)));
+        base.cells.iter_mut().for_each(|cell| cell.factors.connections = Some(20));
+        let mut new = base.clone();
+        new.workload.load.insert("producers".to_owned(), json!(20));
+        new.cells.iter_mut().for_each(|cell| cell.factors.connections = Some(1));
+        assert_ne!(obstacles(&upgrade::aligned(&base, &new), &new), obstacles(&base, &base));
+        new.cells[0].observed.push(Observation::confirmed(OMB_PRODUCERS, "", ""));
+        let aligned = upgrade::aligned(&base, &new);
+        assert_eq!(obstacles(&aligned, &new), obstacles(&base, &base));
+        assert_eq!(aligned.cells[0].factors, new.cells[0].factors);
+        assert_eq!([&aligned, &new].map(|base| moves_rate(base, &new)), [Some(true), None]);
     }
 
     #[test]

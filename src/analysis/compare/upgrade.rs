@@ -12,6 +12,7 @@ use super::marks::{Mark, Method};
 use super::method;
 use super::reason::Reason;
 use crate::analysis::report::numbers;
+use crate::analysis::results::client_marks::OMB_PRODUCERS;
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::results::sent_load::SentLoad;
@@ -43,6 +44,23 @@ const PRODUCER_FILE_SETTINGS: [&str; 16] = [
 ];
 /// The settings that follow from how a payload file is read.
 const PAYLOAD_FILE_SETTINGS: [&str; 1] = ["payload_file"];
+/// The settings that the releases without [`Mark::OmbProducers`] derived differently from the files
+/// of an OpenMessaging Benchmark workload.
+const OMB_SETTINGS: [&str; 13] = [
+    "buffer_bytes",
+    "compression",
+    "connections",
+    "idempotent",
+    "min_isr",
+    "partition_groups",
+    "payload_pool",
+    "producers",
+    "request_bytes_max",
+    "request_timeout",
+    "retention_bytes",
+    "retry",
+    "send_buffer_bytes",
+];
 
 /// What is known about the load of one cell.
 #[derive(Clone, Copy, Debug)]
@@ -180,7 +198,7 @@ impl Excuse {
     }
 }
 
-fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 10] {
+fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 11] {
     let has_gained = |mark: Mark| !before.has(&mark) && after.has(&mark);
     let has_gained_kind = |is_of_kind: fn(&Mark) -> bool| {
         !before.marks().iter().any(is_of_kind) && after.marks().iter().any(is_of_kind)
@@ -256,9 +274,15 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 10] {
             moves_batching: true,
         },
         Rule {
+            applies: has_gained(Mark::LimitedLag) && after.sent.was_held_back,
+            change: "producers that wait for the consumers",
+            moves_rate: true,
+            moves_batching: false,
+        },
+        Rule {
             applies: is_reread && !has_gained(Mark::JavaDefaults),
             change: "other settings from the same file",
-            moves_rate: has_gained(Mark::Application),
+            moves_rate: has_gained(Mark::Application) || has_gained(Mark::OmbProducers),
             moves_batching: true,
         },
     ]
@@ -271,18 +295,20 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
     let load = &result.workload.load;
     let of_file = PRODUCER_FILE_SETTINGS.iter().filter(|_| result.has_producer_file());
     let of_payload = PAYLOAD_FILE_SETTINGS.iter().filter(|_| load.contains_key(PAYLOAD_DIGEST));
+    let is_of_omb = result.cells.iter().any(|cell| cell.observation(OMB_PRODUCERS).is_some());
+    let of_omb = OMB_SETTINGS.iter().filter(|_| is_of_omb);
     load.contains_key("client")
-        .then(|| of_file.chain(of_payload).map(|key| (*key).to_owned()).collect())
+        .then(|| of_file.chain(of_payload).chain(of_omb).map(|key| (*key).to_owned()).collect())
 }
 
-/// Takes the methods of an earlier and a later run. Returns whether only the
-/// later run read a framework's configuration file, such as Spring Boot's, by the rules of that
+/// Takes the methods of an earlier and a later run. Returns whether only the later run read a
+/// framework's files, such as Spring Boot's or the OpenMessaging Benchmark's, by the rules of that
 /// framework, or filled the gaps of a producer's file with the Java client's defaults.
 pub(crate) fn reads_application_anew([before, after]: [Option<Method>; 2]) -> bool {
     let has = |method: &Option<Method>, mark: &Mark| {
         method.as_ref().is_some_and(|method| method.marks.contains(mark))
     };
-    [Mark::Application, Mark::JavaDefaults]
+    [Mark::Application, Mark::JavaDefaults, Mark::OmbProducers]
         .iter()
         .any(|mark| !has(&before, mark) && has(&after, mark))
 }
@@ -323,9 +349,11 @@ pub(crate) fn aligned(base: &RunResult, new: &RunResult) -> RunResult {
         ] {
             own.extend(other.get(&key).map(|value| (key.clone(), value.clone())));
         }
-        if key == "idempotent" {
-            for (own, other) in aligned.cells.iter_mut().zip(&new.cells) {
-                own.factors.idempotent = other.factors.idempotent;
+        for (own, other) in aligned.cells.iter_mut().zip(&new.cells) {
+            match key.as_str() {
+                "idempotent" => own.factors.idempotent = other.factors.idempotent,
+                "connections" => own.factors.connections = other.factors.connections,
+                _ => {}
             }
         }
     }

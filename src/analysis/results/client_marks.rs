@@ -22,6 +22,14 @@ pub(crate) const SIZED_THREADS: &str = "sized_threads";
 /// The observation that marks a cell in which one of several load generators (`--share`) wrote to
 /// all partitions of an existing topic.
 pub(crate) const ALL_PARTITIONS: &str = "share_partitions";
+/// The observation that marks a cell at maximum throughput whose producers may run ahead of the
+/// consumers by at most the topic's retention.
+pub(crate) const CONSUMER_LAG: &str = "consumer_lag";
+/// The observation that marks a cell whose producers reached the limit of [`CONSUMER_LAG`].
+pub(crate) const HELD_BACK: &str = "held_back";
+/// The observation that marks a cell whose producers are those of an OpenMessaging Benchmark
+/// workload.
+pub(crate) const OMB_PRODUCERS: &str = "omb_producers";
 
 impl RunResult {
     pub(crate) fn mark_share_on_all_partitions(&mut self) {

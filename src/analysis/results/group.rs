@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::statistics::median::lower_median;
+use crate::config::difference::Difference;
 use crate::config::workload::{Fencing, Group};
 use crate::kafka::types::ErrorCode;
 use crate::runtime::measure::group::PAUSE_NOTED_NS;
@@ -177,6 +178,23 @@ pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Op
         answers: answered.collect(),
         floor: floor(&group, &answers, p50_ns(&transferred)),
     })
+}
+
+/// Returns a difference if, in one of `repeats`, the load ended before a pause did, whose length is
+/// therefore unknown.
+pub(crate) fn unfinished_pause<'a>(
+    repeats: impl Iterator<Item = &'a Watched>,
+) -> Option<Difference> {
+    let mut costs = repeats.flat_map(|repeat| &repeat.account.costs);
+    let Cost { kind, window, unfinished_pauses, felt, .. } =
+        costs.find(|cost| cost.unfinished_pauses > 0)?;
+    let cause = format!(
+        "the group had not resumed {unfinished_pauses} of {} partitions when the load ended, {:.1} s \
+         after the event `{kind}`, so their pauses are only lower bounds",
+        felt.len(),
+        (window.until_ns - window.from_ns) as f64 / 1e9,
+    );
+    Some(Difference::new("unfinished-pause", cause, "lengthen load.duration"))
 }
 
 /// Returns a warning for each member that dropped out. The metrics cover only the other members.

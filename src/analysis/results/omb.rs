@@ -58,7 +58,8 @@ fn of_cell(result: &RunResult, cell: &Cell) -> Result<Value, HistogramError> {
         "messageSize": cell.factors.record_bytes,
         "topics": 1,
         "partitions": cell.factors.partitions,
-        "producersPerTopic": cell.factors.connections.map(Value::from)
+        "producersPerTopic": result.workload.load.get("producers").filter(|count| **count != 0).cloned()
+            .or_else(|| cell.factors.connections.map(Value::from))
             .or_else(|| result.workload.load.get("connections").cloned()),
         "consumersPerTopic": 1,
         "publishRate": by_repeat(|repeat| repeat.achieved_per_s),

@@ -6,6 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::client_marks::HELD_BACK;
 use super::schema::{Cell, RunResult};
 use crate::config::units::duration_from_str;
 
@@ -19,6 +20,9 @@ pub(crate) struct SentLoad {
     pub(crate) linger_ns: Option<u64>,
     /// The number of partitions that the producers wrote to.
     pub(crate) partitions: Option<u64>,
+    /// Whether the producers had to wait for a consumer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) was_held_back: bool,
 }
 
 impl SentLoad {
@@ -28,6 +32,7 @@ impl SentLoad {
             threads: load.get("threads").and_then(|count| count.as_u64()),
             linger_ns: load.get("linger").and_then(|linger| nanoseconds(linger.as_str()?)),
             partitions: Some(cell.factors.partitions.into()),
+            was_held_back: cell.observation(HELD_BACK).is_some(),
         }
     }
 
@@ -36,7 +41,7 @@ impl SentLoad {
         SentLoad {
             threads: threads.and_then(|count| count.parse().ok()),
             linger_ns: linger.and_then(nanoseconds),
-            partitions: None,
+            ..SentLoad::default()
         }
     }
 }

@@ -90,6 +90,9 @@ pub(super) fn check_workload(choice: &TopicChoice, workload: &Workload) -> Resul
     if workload.matrix.durabilities.iter().any(|mode| mode.is_synced()) {
         check_setting(choice, FLUSH_KEY, "1", "this matrix.durability")?;
     }
+    if workload.cluster.inherits_min_isr {
+        return Ok(());
+    }
     check_setting(
         choice,
         MIN_ISR_KEY,

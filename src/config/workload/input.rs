@@ -25,7 +25,8 @@ pub enum InputError {
 pub(crate) struct Input {
     file: PathBuf,
     text: String,
-    notes: Vec<String>,
+    /// What `text` cannot express, if it was translated from the OpenMessaging Benchmark.
+    remainder: Option<omb::Remainder>,
     shipped: Option<Shipped>,
 }
 
@@ -35,8 +36,8 @@ impl Input {
     pub(crate) fn open(name: &Path) -> Result<Input, InputError> {
         if let Some(foreign) = name.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
             let file = files::expand_home(foreign);
-            let (text, notes) = omb::as_toml(&file)?;
-            return Ok(Input { file, text, notes, shipped: None });
+            let (text, remainder) = omb::as_toml(&file)?;
+            return Ok(Input { file, text, remainder: Some(remainder), shipped: None });
         }
         let absent = [ErrorKind::NotFound, ErrorKind::IsADirectory, ErrorKind::NotADirectory];
         match read::text_of(name) {
@@ -50,7 +51,7 @@ impl Input {
             text => {
                 let text = text?;
                 let shipped = Shipped::of_file(&text);
-                Ok(Input { file: name.to_owned(), text, notes: Vec::new(), shipped })
+                Ok(Input { file: name.to_owned(), text, remainder: None, shipped })
             }
         }
     }
@@ -60,7 +61,7 @@ impl Input {
         Ok(Input {
             file: name.into(),
             text: shipped.text.to_owned(),
-            notes: Vec::new(),
+            remainder: None,
             shipped: Some(shipped),
         })
     }
@@ -73,7 +74,9 @@ impl Input {
             [] => (unchanged?, self.text),
             _ => self.overridden(overrides, unchanged.err())?,
         };
-        workload.notes.extend(self.notes.into_iter().map(Note::Setting));
+        if let Some(remainder) = self.remainder {
+            remainder.add_to(&mut workload, overrides);
+        }
         Ok((workload, text))
     }
 
@@ -150,7 +153,7 @@ mod tests {
         let input = Input {
             file: "w".into(),
             text: format!("name = 'w'\n{text}"),
-            notes: Vec::new(),
+            remainder: None,
             shipped: None,
         };
         input.read(&overrides).map(|(workload, _)| workload).map_err(|error| error.to_string())

@@ -31,12 +31,21 @@ pub(super) fn check(reader: &Reader<'_, Load>, workload: &Workload) -> Result<()
     problem(workload).map_or(Ok(()), |(key, problem)| Err(refused(reader, key, problem)))
 }
 
-/// Returns the samples of `load.payload_file`, if that key is set.
+/// Returns the samples of `load.payload_file` or `load.payload_pool`, if one of them is set.
 pub(super) fn samples(
     reader: &Reader<'_, Load>,
     workload: &Workload,
 ) -> Result<Option<Arc<Samples>>, ConfigError> {
-    let path = &workload.load.payload_file;
+    let Load { payload_file: path, payload_pool, compressibility, seed, .. } = &workload.load;
+    if *payload_pool > 0 {
+        let pool = match workload.matrix.record_bytes[..] {
+            _ if !path.is_empty() => Err("must be 0 with a load.payload_file".to_owned()),
+            [bytes] => Samples::generate(*payload_pool, bytes, *compressibility, *seed),
+            _ => Err("must be 0 if matrix.record_bytes lists several sizes".to_owned()),
+        };
+        let pool = pool.map_err(|why| refused(reader, "payload_pool", why))?;
+        return Ok(Some(Arc::new(pool)));
+    }
     if path.is_empty() {
         return Ok(None);
     }
@@ -70,16 +79,23 @@ fn problem(workload: &Workload) -> Option<(&'static str, String)> {
             ("sticky_ms", load.sticky_ms != plain.sticky_ms),
             ("compression", load.compression != plain.compression),
             ("payload_file", load.payload_file != plain.payload_file),
+            ("payload_pool", load.payload_pool != plain.payload_pool),
+            ("partition_groups", load.partition_groups != plain.partition_groups),
         ];
         let (key, _) = changes.into_iter().find(|(_, is_set)| *is_set)?;
         return Some((key, "needs load.producers of 1 or more".to_owned()));
+    }
+    let mut counts = workload.matrix.partitions.iter().chain([&load.producers]);
+    if counts.any(|count| !count.is_multiple_of(load.partition_groups)) {
+        let problem = "must divide load.producers and every matrix.partitions";
+        return Some(("partition_groups", problem.to_owned()));
     }
     let partitions = *workload.matrix.partitions.iter().max()?;
     let problem = if !workload.faults.is_empty() || workload.group.is_some() {
         "must be 0 with faults or a [group], whose checks need one writer for each partition"
             .to_owned()
-    } else if !workload.matrix.pacings.iter().all(|pacing| matches!(pacing, Pacing::Open { .. })) {
-        "must be 0 unless every matrix.rate is in records per second".to_owned()
+    } else if workload.matrix.pacings.contains(&Pacing::Closed) {
+        "must be 0 when load.mode = \"closed\"".to_owned()
     } else if load.producers > QUEUES_MAX / partitions {
         format!("must be at most {} with {partitions} partitions", QUEUES_MAX / partitions)
     } else {
@@ -96,7 +112,9 @@ mod tests {
     fn what_independent_producers_cannot_do_is_refused_at_its_key() {
         for (keys, words) in [
             ("compression = 'lz4'", "needs load.producers"),
-            ("producers = 2\nmode = 'max'", "records per second"),
+            ("producers = 2\nmode = 'closed'", "must be 0 when load.mode"),
+            ("partition_groups = 2\nproducers = 2\n[matrix]\npartitions = [3]", "must divide"),
+            ("payload_pool = 2000000\nproducers = 1", "must be at most"),
             ("producers = 2\n[[fault]]\nkind = 'kill'\ntarget = 'leader'\nat = '1s'", "faults"),
             ("producers = 2000\n[matrix]\npartitions = [1000]", "at most 1000 with"),
             ("payload_file = 'absent'\nproducers = 1", "cannot be read"),

@@ -8,7 +8,7 @@ use crate::analysis::results::observed::{self, evidence::Evidence};
 use crate::analysis::results::readers::{self, ReadersMeasured};
 use crate::analysis::results::storage::Storage;
 use crate::analysis::results::sweeps::{Saturation, mode, sweeps};
-use crate::analysis::results::{described, outages, schema, stalls, time};
+use crate::analysis::results::{described, group, outages, schema, stalls, time};
 use crate::config::cells::Cell;
 use crate::config::workload::{Fault, Pacing, Workload};
 use crate::harness::deployment::child::{ChildError, Ending};
@@ -267,6 +267,7 @@ impl Measurements {
             ));
         }
         warnings.extend(self.warnings.iter().cloned());
+        let groups = self.repeats.iter().flatten().filter_map(|repeat| repeat.group.as_ref());
         let mut result = schema::RunResult {
             schema_version: schema::SCHEMA_VERSION,
             tool: tool(),
@@ -291,7 +292,7 @@ impl Measurements {
             sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),
             cells,
             warnings: Vec::new(),
-            differences: workload.differences.clone(),
+            differences: workload.differences.with(group::unfinished_pause(groups)),
         };
         result.add_warnings(warnings);
         result

@@ -14,6 +14,7 @@ use bytes::BytesMut;
 
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::load::driver::accumulator::{self, Bodies};
+use crate::load::driver::backpressure::MEASURING_CONSUMER;
 use crate::load::driver::consumer;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::fetched::Fetched;
@@ -284,6 +285,10 @@ impl<'a> CellRun<'a> {
                         connection,
                         received,
                     );
+                    if let Some(backpressure) = &self.role.shared.backpressure {
+                        let index = partition.partition.0 as usize;
+                        backpressure.read(MEASURING_CONSUMER, index, tracker.next_offset());
+                    }
                     if intake.load_records > 0 {
                         self.load_read_at = received;
                     }

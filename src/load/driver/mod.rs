@@ -11,10 +11,12 @@
 //! `partitioner` assigns records to partitions, and `role` assigns partitions to the threads that
 //! `threads` starts. `merge` and `timeline` combine the threads' measurements. If the workload sets
 //! `load.producers`, a thread runs a `fleet` of independent producers, and each of them fills its
-//! batches in an `accumulator` instead of using the `load` module.
+//! batches in an `accumulator` instead of using the `load` module. `backpressure` keeps a load at
+//! maximum throughput within the retention of its consumers.
 
 mod accumulator;
 mod address;
+mod backpressure;
 mod batcher;
 mod cell;
 mod consumer;

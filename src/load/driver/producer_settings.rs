@@ -11,6 +11,7 @@ pub struct ProducerSettings {
     /// The number of independent producers. With 0, the load generator's threads divide the
     /// partitions among themselves, and only `client_id` applies.
     pub(crate) count: u32,
+    pub(crate) partition_groups: u32,
     pub(crate) client: Client,
     pub(crate) client_id: String,
     pub(crate) send_buffer_bytes: u64,
@@ -27,6 +28,7 @@ impl ProducerSettings {
     pub(crate) fn of(load: &Load) -> ProducerSettings {
         ProducerSettings {
             count: load.producers,
+            partition_groups: load.partition_groups,
             client: load.client,
             client_id: load.client_id.clone(),
             send_buffer_bytes: load.send_buffer_bytes,

@@ -12,6 +12,7 @@ use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::CLIENT_ID;
 use crate::load::driver::accumulator::Recipe;
+use crate::load::driver::backpressure::Backpressure;
 use crate::load::driver::controls::Controls;
 use crate::load::driver::metadata::View;
 use crate::load::driver::partitioner::Partitioning;
@@ -31,6 +32,7 @@ pub(super) struct Shared {
     /// The settings of the producers that batch like separate Kafka clients (`load.producers`), if
     /// the cell has any.
     pub(super) recipe: Option<Arc<Recipe>>,
+    pub(super) backpressure: Option<Arc<Backpressure>>,
     pub(super) client_id: String,
     /// The queues through which producer threads announce their batches, one for each consumer
     /// thread. The list is empty if each thread consumes only what it produced itself.
@@ -101,8 +103,11 @@ impl Role {
         let writers = if recipe.is_some() { ranks } else { 1 };
         let readers = if is_split || (spec.consume && writers > 1) { ranks } else { 0 };
         let client_id = &spec.producers.client_id;
+        let backpressure = Backpressure::new(spec, controls)
+            .map(|new| Arc::clone(controls.tap.backpressure.get_or_init(|| Arc::new(new))));
         let shared = Arc::new(Shared {
             recipe,
+            backpressure,
             client_id: if client_id.is_empty() { CLIENT_ID } else { client_id }.to_owned(),
             handovers: (0..readers).map(|_| Handover::new(writers)).collect(),
             partitioning: Partitioning::new(spec),

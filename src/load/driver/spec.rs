@@ -233,13 +233,11 @@ impl CellSpec {
     }
 
     /// Returns the number of independent producers (`load.producers`), each of which batches like a
-    /// separate Kafka client. A load that is not open-loop, such as the one that warms up Apache
-    /// Kafka, has none.
+    /// separate Kafka client. A closed loop, such as the one that warms up Apache Kafka, has none.
     pub(super) fn independent_producers(&self) -> usize {
-        if matches!(self.load, LoadMode::OpenLoop { .. }) {
-            self.producers.count as usize
-        } else {
-            0
+        match self.load {
+            LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => self.producers.count as usize,
+            LoadMode::ClosedLoop { .. } => 0,
         }
     }
 

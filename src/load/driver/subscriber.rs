@@ -15,6 +15,7 @@ use crate::kafka::record::{self, BatchHeader};
 use crate::kafka::types::{MonotonicTime, Offset};
 use crate::kafka::wire::FetchPartitionResponse;
 use crate::load::client::logged_in::LoggedIn;
+use crate::load::driver::backpressure::{ABSENT, MEASURING_CONSUMER};
 use crate::load::driver::error::DriverError;
 use crate::load::driver::fetcher::Fetchers;
 use crate::load::driver::labels::Labels;
@@ -81,6 +82,7 @@ pub(crate) fn subscribe(
     };
     let subscriber = Subscriber {
         shared,
+        number,
         state: if has_backlog { State::WarmingUp } else { State::Tailing },
         metadata: None,
         view: None,
@@ -129,6 +131,7 @@ struct Position {
 
 struct Subscriber<'a> {
     shared: &'a Shared<'a>,
+    number: usize,
     state: State,
     metadata: Option<MetadataClient>,
     view: Option<View>,
@@ -237,6 +240,15 @@ impl Subscriber<'_> {
         }
         position.is_behind &= target.is_none_or(|target| position.next < target);
         self.positions[index] = position;
+        self.publish(index, position.next);
+    }
+
+    /// Tells the producers, if they wait for the consumers, from where this subscriber next reads
+    /// `partition`.
+    fn publish(&self, partition: usize, position: Offset) {
+        if let Some(backpressure) = self.shared.tap.backpressure.get() {
+            backpressure.read(MEASURING_CONSUMER + 1 + self.number, partition, position);
+        }
     }
 
     fn record_latency(
@@ -280,6 +292,8 @@ impl Subscriber<'_> {
             State::WarmingUp if self.now >= self.measured_from => {
                 self.fetchers.hang_up(io);
                 self.state = State::Paused;
+                // The backlog must be able to build up.
+                (0..self.positions.len()).for_each(|partition| self.publish(partition, ABSENT));
             }
             State::Paused if tap.drained_from.get().is_some() => {
                 let elapsed_s = self.now.since(self.measured_from).as_secs_f64();

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crate::kafka::types::MonotonicTime;
+use crate::load::driver::backpressure::Backpressure;
 use crate::load::driver::outcome::{CellOutcome, Interval};
 use crate::load::driver::timeline::Slicer;
 use crate::load::driver::trackers::Inbox;
@@ -35,6 +36,8 @@ pub(crate) struct Tap {
     /// send. The queues are used only if the cell sends the same compressed batch bodies
     /// repeatedly.
     inboxes: OnceLock<Vec<Inbox>>,
+    /// The limit on how far the producers may run ahead of the consumers, if the load has one.
+    pub(super) backpressure: OnceLock<Arc<Backpressure>>,
     /// The consumers' latency in each second, if that is to be collected. Each thread appends its
     /// own intervals.
     pub(crate) consumed_seconds: Option<Mutex<Vec<Interval>>>,

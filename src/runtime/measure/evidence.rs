@@ -113,6 +113,9 @@ pub(crate) struct ProducerEvidence {
     /// The number of requests after which an in-flight limit or a full socket held back the next
     /// request.
     pub(crate) window_full: u64,
+    /// Whether a batch had to wait until the consumers had caught up. It is `None` unless retention
+    /// limits how far they may lag.
+    pub(crate) was_held_back: Option<bool>,
     pub(crate) in_flight_batches_max: usize,
     /// Established connections that a broker closed, warm-up included. Under `acks=0` that is how a
     /// broker reports an error.
@@ -157,6 +160,7 @@ impl ProducerEvidence {
         self.used_per_leader.extend(other.used_per_leader);
         self.requests += other.requests;
         self.window_full += other.window_full;
+        self.was_held_back = self.was_held_back.max(other.was_held_back);
         self.disconnects += other.disconnects;
         self.lacks_write_permission |= other.lacks_write_permission;
         self.in_flight_batches_max += other.in_flight_batches_max;

@@ -20,6 +20,7 @@ fn load(method: &Method, threads: u64, linger_ms: u64) -> Load<'_> {
         threads: Some(threads),
         linger_ns: Some(linger_ms * MILLISECOND_NS),
         partitions: Some(6),
+        was_held_back: false,
     };
     Load { method: Some(method), sent, knows_linger_scope: false }
 }
@@ -55,6 +56,18 @@ fn each_rule_excuses_a_latency_up_to_its_bound_and_only_if_the_load_differs() {
             assert!(covers(bound_ms - 0.1) && !covers(bound_ms + 0.1), "{after}");
         }
     }
+}
+
+#[test]
+fn waiting_for_the_consumers_excuses_a_rate_once_and_only_if_the_producers_waited() {
+    let moves_rate = |before: &str, was_held_back| {
+        let [before, after] = [before, "consumers within the retention"].map(Method::from);
+        let mut after = load(&after, 1, 5);
+        after.sent.was_held_back = was_held_back;
+        Excuse::between(load(&before, 1, 5), after, false).map(|excuse| excuse.moves_rate)
+    };
+    assert_eq!([true, false].map(|waited| moves_rate("", waited)), [Some(true), None]);
+    assert_eq!(moves_rate("consumers within the retention", true), None);
 }
 
 #[test]

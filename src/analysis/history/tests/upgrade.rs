@@ -20,8 +20,12 @@ fn with_one_thread(runs: usize) -> Vec<Entry> {
 fn sized(index: usize, threads: u64, p50_us: f64) -> Entry {
     let mut run = run(index, p50_us);
     run.cells[0].method = Some("segments, threads sized to the load".into());
-    run.sent_loads =
-        vec![SentLoad { threads: Some(threads), linger_ns: Some(0), partitions: Some(1) }];
+    run.sent_loads = vec![SentLoad {
+        threads: Some(threads),
+        linger_ns: Some(0),
+        partitions: Some(1),
+        was_held_back: false,
+    }];
     run
 }
 

@@ -22,7 +22,7 @@ use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
 use super::warnings::{ACHIEVED_FRACTION_MIN, CellWarning};
-use crate::analysis::results::client_marks::REUSED_BODIES;
+use crate::analysis::results::client_marks::{CONSUMER_LAG, HELD_BACK, REUSED_BODIES};
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
 
@@ -298,5 +298,9 @@ fn observations(
     };
     let reuses = evidence.iter().any(|facts| facts.load.producer.reuse.batches > 0);
     let reuse = reuses.then(|| (REUSED_BODIES, "reused".to_owned()));
-    table::asked(workload, &cell.factors).into_iter().chain(reuse).filter_map(worst).collect()
+    let held_back = evidence.iter().filter_map(|facts| facts.load.producer.was_held_back).max();
+    let lag = held_back.map(|_| (CONSUMER_LAG, "within the retention".to_owned()));
+    let held_back = (held_back == Some(true)).then(|| (HELD_BACK, "producers".to_owned()));
+    let conditions = [reuse, lag, held_back].into_iter().flatten();
+    table::asked(workload, &cell.factors).into_iter().chain(conditions).filter_map(worst).collect()
 }

@@ -2,7 +2,9 @@
 //! that the requested value was in effect, or why it cannot.
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
-use crate::analysis::results::client_marks::{RECORD_WINDOW, REUSED_BODIES};
+use crate::analysis::results::client_marks::{
+    CONSUMER_LAG, HELD_BACK, OMB_PRODUCERS, RECORD_WINDOW, REUSED_BODIES,
+};
 use crate::analysis::results::schema::Factors;
 use crate::config::keys;
 use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
@@ -111,6 +113,13 @@ pub(super) const RULES: &[Rule] = &[
     ),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
     Rule(REUSED_BODIES, Source::Measured(load::reused_bodies), Needs::Nothing),
+    Rule(CONSUMER_LAG, Source::Reason("a rule of the run's own producer"), Needs::Nothing),
+    Rule(
+        HELD_BACK,
+        Source::Reason("they waited for a consumer that was about to fall behind the retention"),
+        Needs::Nothing,
+    ),
+    Rule(OMB_PRODUCERS, Source::Reason("a rule of the run's own producer"), Needs::Nothing),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
     Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
     Rule("consumer", Source::Measured(load::consumer), Needs::Nothing),
@@ -161,11 +170,13 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
     of_factors
         .filter(|(_, value)| !value.is_empty())
         .chain(others)
+        .filter(|(key, _)| *key != "min_isr" || !cluster.inherits_min_isr)
         .chain(scope)
         .chain((producers > 0).then(|| ("producers", producers.to_string())))
         .chain((compression != Codec::None).then(|| ("compression", compression.name().to_owned())))
         .chain((producers > 0).then(|| ("client", client.name().to_owned())))
         .chain(counts_records.then(|| (RECORD_WINDOW, LIBRDKAFKA_UNANSWERED_MAX.to_string())))
+        .chain(workload.load.is_from_omb.then(|| (OMB_PRODUCERS, "independent".to_owned())))
         .chain(distant)
         .chain(fetch_depth(workload, factors).map(|depth| ("fetch_depth", depth.to_string())))
         .collect()

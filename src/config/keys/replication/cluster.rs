@@ -220,6 +220,9 @@ keys! {
         write_back: WriteBack = key(WriteBack::AtRoll, choice(&WriteBack::ALL));
     }
     besides {
+        /// Whether the workload leaves the min ISR to the cluster. Its topics then get no
+        /// `min.insync.replicas` of their own.
+        inherits_min_isr: bool = false;
         /// The keys of the workload's presets that the workload sets itself.
         preset_overrides: Vec<&'static str> = Vec::new();
         /// The `[election]` table: the rules for electing leaders and for unclean recovery.

@@ -76,7 +76,8 @@ keys! {
         request_timeout: Duration = key(Duration::from_secs(30), time_above_zero());
         /// When records are sent. With open, they follow a fixed schedule. With closed, a
         /// connection sends one record after each response. With max, every connection keeps
-        /// in_flight_max requests in flight.
+        /// in_flight_max requests in flight, but a partition waits if a consumer is about to fall
+        /// behind its retention.bytes.
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
         /// The distribution of the intervals between records in an open loop.
         arrival: Arrival = key(Arrival::Uniform, choice(&Arrival::ALL));
@@ -111,10 +112,15 @@ keys! {
         /// The rate at which the backlog is read, as a multiple of the producers' rate.
         backlog_pace: Option<f64> = key(None, Pace);
         /// The number of independent producers, each of which writes to all partitions and batches
-        /// like the library that the key client names. They need a fixed rate, no faults and no
-        /// consumer group. With 0, the load generator's threads divide the partitions among
-        /// themselves instead.
+        /// like the library that the key client names. They cannot run in a closed loop, with
+        /// faults or with a consumer group. With 0, the load generator's threads divide the
+        /// partitions among themselves instead.
         producers: u32 = key(0, count(0..=PRODUCERS_MAX.into()));
+        /// The number of equal groups into which the partitions and the independent producers are
+        /// divided. A producer writes only to the partitions of its group, as if each group were a
+        /// topic.
+        // Each group needs a producer and a partition, and their product is at most a million.
+        partition_groups: u32 = key(1, count(1..=1000));
         /// The client library whose batching the independent producers imitate. It does not change
         /// the default of any other key.
         client: Client = key(Client::Java, choice(&Client::ALL));
@@ -137,12 +143,17 @@ keys! {
         /// A file or directory of sample records from which the producers draw their values.
         /// matrix.record_bytes must be the samples' mean length.
         payload_file: String = key(String::new(), words("a path"));
+        /// The number of distinct values from which the independent producers draw, each with the
+        /// given compressibility. With 0, no value repeats.
+        payload_pool: usize = key(0, count(0..=1 << 21));
         /// The client.id of produce requests. If it is empty, ackmark-driver is used.
         client_id: String = key(String::new(), words("up to 255 bytes"));
     }
     besides {
-        /// The sample records read from `payload_file`.
+        /// The sample records read from `payload_file`, or generated for `payload_pool`.
         samples: Option<Arc<Samples>> = None;
+        /// Whether the load was translated from a workload of the OpenMessaging Benchmark.
+        is_from_omb: bool = false;
         /// A deliberate delay of each acknowledgement, as a fraction of its latency, to show that
         /// the regression gate notices it. Only `--inject-slowdown` sets it, and the result then
         /// carries a warning.

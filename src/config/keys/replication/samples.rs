@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
 use ring::digest::{SHA256, digest};
 
 use super::matrix::RECORD_BYTES_MIN;
@@ -34,6 +36,25 @@ impl Samples {
         let lines =
             text.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
         Samples::of("line", &mut lines.flat_map(|line| line.split(|byte| *byte == b'\r')))
+    }
+
+    /// Generates `count` values of `value_bytes` bytes. Each begins with random bytes, and ends with
+    /// the fraction `compressibility` of zeros.
+    pub(crate) fn generate(
+        count: usize,
+        value_bytes: usize,
+        compressibility: f64,
+        seed: u64,
+    ) -> Result<Samples, String> {
+        if count.saturating_mul(value_bytes) > Samples::BYTES_MAX {
+            let most = Samples::BYTES_MAX / value_bytes;
+            return Err(format!("must be at most {most} with values of {value_bytes} B"));
+        }
+        let random_bytes = ((1.0 - compressibility) * value_bytes as f64).round() as usize;
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let mut joined = vec![0; count * value_bytes];
+        joined.chunks_mut(value_bytes).for_each(|value| random.fill(&mut value[..random_bytes]));
+        Samples::of("value", &mut joined.chunks(value_bytes))
     }
 
     /// Collects `values`, skipping empty ones. `unit` names what each was in the file, such as a

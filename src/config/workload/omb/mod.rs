@@ -1,14 +1,19 @@
 //! Translates a workload of the OpenMessaging Benchmark (OMB), and optionally its driver file for
-//! Kafka, into an ackmark workload. Every difference in the load is reported in a note.
+//! Kafka, into an ackmark workload. What cannot be translated becomes a [`Difference`] if it can
+//! change the result, and otherwise a note.
 
 mod driver;
+mod placeholders;
 mod yaml;
 
 use std::path::Path;
 
 use self::driver::Driver;
 use self::yaml::Yaml;
-use super::Cluster;
+use super::overrides::Override;
+use super::producers::{QUEUES_MAX, read_samples};
+use super::{Cluster, Codec, Note, PRODUCERS_MAX, Samples, Workload};
+use crate::config::difference::Difference;
 use crate::config::files::expand_home;
 use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
 use crate::config::read::{ConfigError, text_of};
@@ -46,7 +51,6 @@ const INT_MAX: u64 = i32::MAX as u64;
 /// The most partitions that carry load. Any further ones become idle partitions.
 const PARTITIONS_MAX: u64 = 10_000;
 const IDLE_PARTITIONS_MAX: u64 = 1_000_000;
-const CONNECTIONS_MAX: u64 = 1_024;
 const SUBSCRIPTIONS_MAX: u64 = 1_024;
 /// The largest record or batch, in bytes.
 const BYTES_MAX: u64 = 32 << 20;
@@ -60,9 +64,29 @@ const UNPACED_RATE: u64 = 10_000_000;
 /// is planned.
 const UNPACED_BYTES_PER_S: u64 = 100_000_000;
 
-/// Returns the OpenMessaging Benchmark workload in `file` as TOML text, with notes on how the
-/// translated load differs from the original. `file` may end in a comma and a driver file's path.
-pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError> {
+/// The part of a translation that a workload's TOML text cannot express.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Remainder {
+    notes: Vec<String>,
+    differences: Vec<Difference>,
+    inherits_min_isr: bool,
+}
+
+impl Remainder {
+    /// Completes `workload`, which was parsed from the translation with `overrides` applied.
+    pub(super) fn add_to(self, workload: &mut Workload, overrides: &[Override]) {
+        let sets_min_isr = |set: &Override| ["min_isr", "cluster.min_isr"].contains(&&*set.key);
+        workload.cluster.inherits_min_isr =
+            self.inherits_min_isr && !overrides.iter().any(sets_min_isr);
+        workload.load.is_from_omb = true;
+        workload.notes.extend(self.notes.into_iter().map(Note::Setting));
+        workload.differences.extend(self.differences);
+    }
+}
+
+/// Returns the OpenMessaging Benchmark workload in `file` as TOML text, with what that text cannot
+/// express. `file` may end in a comma and a driver file's path.
+pub(super) fn as_toml(file: &Path) -> Result<(String, Remainder), ConfigError> {
     let pair = file.to_str().and_then(|both| both.rsplit_once(',')).filter(|_| !file.exists());
     let (file, driver) = match pair {
         Some((workload, driver)) => {
@@ -74,18 +98,19 @@ pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError>
     translated(file, &text_of(file)?, &driver)
 }
 
-/// Translates the OMB workload `text`. Returns the TOML text of the equivalent workload, with notes
-/// on how its load differs from the original.
+/// Translates the OMB workload `text`. Returns the TOML text of the equivalent workload, with what
+/// that text cannot express.
 fn translated(
     file: &Path,
     text: &str,
     driver: &Driver,
-) -> Result<(String, Vec<String>), ConfigError> {
+) -> Result<(String, Remainder), ConfigError> {
     let yaml = &Yaml::read(file, text)?;
-    let [cluster, load, matrix, notes] = Default::default();
-    let mut out = Translation { yaml, cluster, load, matrix, notes };
+    let [cluster, load, matrix] = Default::default();
+    let mut out = Translation { yaml, cluster, load, matrix, remainder: Remainder::default() };
     out.topics()?;
     let record_bytes = out.records()?;
+    out.payloads(record_bytes, driver.compression)?;
     let bytes_per_s = out.rate(record_bytes, driver)?;
     let backlog_minutes = out.consumers(bytes_per_s)?;
     out.times(backlog_minutes)?;
@@ -98,46 +123,64 @@ fn translated(
     let text = format!(
         "name = \"{name}\"\n\n[cluster]\n{cluster}\n\n[load]\n{load}\n\n[matrix]\n{matrix}\n"
     );
-    Ok((text, out.notes))
+    Ok((text, out.remainder))
 }
 
-/// The TOML lines of each table, and the notes, that have been translated so far.
+/// The TOML lines of each table, and the remainder, that have been translated so far.
 struct Translation<'a> {
     yaml: &'a Yaml<'a>,
     cluster: Vec<String>,
     load: Vec<String>,
     matrix: Vec<String>,
-    notes: Vec<String>,
+    remainder: Remainder,
 }
 
 impl Translation<'_> {
-    fn note(&mut self, key: &str, what: &str) {
+    fn described(&self, key: &str, what: &str) -> String {
         let known = self.yaml.get(key).filter(|_| KEYS.contains(&key));
         let written = known.map_or(String::new(), |value| format!(" = {}", yaml::shown(value)));
-        self.notes.push(format!("OpenMessaging Benchmark: {key}{written}: {what}"));
+        format!("OpenMessaging Benchmark: {key}{written}: {what}")
     }
 
+    fn note(&mut self, key: &str, what: &str) {
+        self.remainder.notes.push(self.described(key, what));
+    }
+
+    fn differ(&mut self, key: &str, what: &str, remedy: &str) {
+        self.remainder.differences.push(Difference::new(key, self.described(key, what), remedy));
+    }
+
+    /// Translates the topics into groups of partitions of one topic. As in OMB, each producer is a
+    /// client of its own, and writes only to the partitions of one topic.
     fn topics(&mut self) -> Result<(), ConfigError> {
         let most = PARTITIONS_MAX + IDLE_PARTITIONS_MAX;
         let topics = self.yaml.whole("topics", None, 1..=most)?;
-        let partitions = topics * self.yaml.whole("partitionsPerTopic", None, 1..=most / topics)?;
-        if partitions > PARTITIONS_MAX {
-            let idle = partitions - PARTITIONS_MAX;
+        let asked = topics * self.yaml.whole("partitionsPerTopic", None, 1..=most / topics)?;
+        let partitions = asked.min(PARTITIONS_MAX);
+        if asked > partitions {
+            let idle = asked - partitions;
             let what =
-                format!("{PARTITIONS_MAX} partitions carry the load, the other {idle} are idle");
-            self.note("topics", &what);
+                format!("only {partitions} partitions would carry the load, and {idle} idle");
+            self.differ("partitionsPerTopic", &what, "");
             self.cluster.push(format!("idle_partitions = {idle}"));
         } else if topics > 1 {
             self.note("topics", "one topic has the partitions of all");
         }
-        self.matrix.push(format!("partitions = [{}]", partitions.min(PARTITIONS_MAX)));
-        let producers = topics * self.yaml.whole("producersPerTopic", Some(1), 1..=INT_MAX)?;
-        if producers > CONNECTIONS_MAX {
-            let what =
-                format!("{producers} producers share {CONNECTIONS_MAX} connections per broker");
-            self.note("producersPerTopic", &what);
+        self.matrix.push(format!("partitions = [{partitions}]"));
+        let asked_producers =
+            topics * self.yaml.whole("producersPerTopic", Some(1), 1..=INT_MAX)?;
+        let producers =
+            asked_producers.min(PRODUCERS_MAX.into()).min(u64::from(QUEUES_MAX) / partitions);
+        self.load.push(format!("producers = {producers}"));
+        if producers < asked_producers {
+            let what = format!(
+                "only {producers} of the {asked_producers} producers would run, each on all \
+                 partitions"
+            );
+            self.differ("producersPerTopic", &what, "");
+        } else if topics > 1 && partitions == asked {
+            self.load.push(format!("partition_groups = {topics}"));
         }
-        self.load.push(format!("connections = {}", producers.min(CONNECTIONS_MAX)));
         Ok(())
     }
 
@@ -147,22 +190,51 @@ impl Translation<'_> {
         let asked = yaml.whole("messageSize", None, 0..=BYTES_MAX)?;
         let record_bytes = asked.max(RECORD_BYTES_MIN);
         if asked < record_bytes {
-            self.note(
-                "messageSize",
-                &format!("values have {record_bytes} bytes, to hold their header"),
-            );
+            let what = format!("values would have {record_bytes} bytes, to hold their header");
+            self.differ("messageSize", &what, "");
         }
         self.matrix.push(format!("record_bytes = [{record_bytes}]"));
-        if yaml.value("useRandomizedPayloads", Some(false), units::flag)? {
-            let random = yaml.value("randomBytesRatio", Some(0.0), units::ratio)?;
-            self.load.push(format!("compressibility = {:?}", 1.0 - random));
-        } else if yaml.get("payloadFile").is_some() {
-            self.note("payloadFile", "is not read: values are random bytes of the same size");
-        }
         let partitioner =
             yaml.value("keyDistributor", Some("sticky"), units::choice(&PARTITIONERS))?;
         self.load.push(format!("partitioner = \"{partitioner}\""));
         Ok(record_bytes)
+    }
+
+    /// Translates the keys for the contents of values. OMB sends the same few values again and
+    /// again, which matters only if the producers compress them.
+    fn payloads(&mut self, record_bytes: u64, compression: Codec) -> Result<(), ConfigError> {
+        const FILE: &str = "payloadFile";
+        let (yaml, compresses) = (self.yaml, compression != Codec::None);
+        if yaml.value("useRandomizedPayloads", Some(false), units::flag)? {
+            let random = yaml.value("randomBytesRatio", Some(0.0), units::ratio)?;
+            self.load.push(format!("compressibility = {:?}", 1.0 - random));
+            let pool = yaml.whole("randomizedPayloadPoolSize", Some(0), 0..=INT_MAX)?;
+            // The values of a larger pool hardly ever meet in a batch, and need not repeat at all.
+            let fits = (1..=Samples::BYTES_MAX as u64).contains(&(pool * record_bytes));
+            if compresses && fits && record_bytes <= Samples::VALUE_BYTES_MAX as u64 {
+                self.load.push(format!("payload_pool = {pool}"));
+            }
+        } else if !compresses && yaml.get(FILE).is_some() {
+            self.note(FILE, "is not read: values are random bytes of the same size");
+        } else if let Some(path) = yaml.optional(FILE, units::text)? {
+            let problem = match read_samples(&path) {
+                Ok(samples)
+                    if samples.count() == 1 && samples.mean_bytes() as u64 == record_bytes =>
+                {
+                    self.load.push(format!("payload_file = {}", toml::Value::from(path)));
+                    return Ok(());
+                }
+                Ok(_) => format!("must be one line of {record_bytes} bytes"),
+                Err(problem) => problem,
+            };
+            let what = format!("{problem}, so values would be random bytes, which do not compress");
+            self.differ(
+                FILE,
+                &what,
+                "run ackmark in the directory that OMB runs in, or correct the file",
+            );
+        }
+        Ok(())
     }
 
     /// Translates `producerRate`, and returns the producers' expected bytes per second, from which
@@ -239,6 +311,14 @@ impl Translation<'_> {
     fn driver(&mut self, driver: &Driver, record_bytes: u64) {
         let Driver { replication_factor, min_isr, durability, acks, .. } = *driver;
         let Driver { linger_ms, batch_bytes, in_flight, idempotent, .. } = *driver;
+        self.remainder.inherits_min_isr = min_isr.is_none();
+        if min_isr.is_none() {
+            let what = "is not set, so `drive` takes the cluster's default, and `run` takes 1";
+            self.note("min.insync.replicas", what);
+        }
+        let min_isr = min_isr.unwrap_or(1);
+        self.cluster
+            .extend(driver.retention_bytes.map(|bytes| format!("retention_bytes = {bytes}")));
         let brokers = replication_factor.max(Cluster::brokers().default as u64);
         self.cluster.push(format!(
             "brokers = {brokers}\nreplication_factor = {replication_factor}\nmin_isr = {min_isr}"
@@ -251,6 +331,11 @@ impl Translation<'_> {
             "linger = \"{linger_ms}ms\"\nbatch_bytes = {batch_bytes}\nin_flight_max = {in_flight}\n\
              idempotent = {idempotent}"
         ));
+        if driver.compression != Codec::None {
+            self.load.push(format!("compression = \"{}\"", driver.compression.name()));
+        }
+        self.load.extend(driver.load_keys.iter().map(|(key, value)| format!("{key} = {value}")));
+        self.remainder.differences.extend_from_slice(&driver.differences);
         self.matrix.push(format!("acks = [\"{acks}\"]\ndurability = [\"{durability}\"]"));
         if !driver.ignored.is_empty() {
             self.note("ignored in the driver file", &driver.ignored.join(", "));
@@ -276,7 +361,6 @@ mod tests {
     use expect_test::expect_file;
 
     use super::*;
-    use crate::config::workload::Workload;
 
     /// Compares the translation of each `.yaml` file, or its error, with the golden file beside it.
     /// `UPDATE_EXPECT=1` rewrites those.
@@ -294,10 +378,12 @@ mod tests {
             let name = Path::new(file.file_name().expect("a name"));
             let text = text_of(&file).expect("readable");
             let golden = match translated(name, &text, &Driver::DEFAULT) {
-                Ok((workload, notes)) => {
+                Ok((workload, Remainder { notes, differences, .. })) => {
                     let read = Workload::from_text(name, &workload);
                     assert!(read.is_ok(), "{name:?}: {read:?}");
-                    notes.iter().map(|note| format!("# {note}\n")).collect::<String>() + &workload
+                    let differences = differences.iter().map(|found| format!("DIFFERS: {found}"));
+                    let comments = differences.chain(notes).map(|line| format!("# {line}\n"));
+                    comments.collect::<String>() + &workload
                 }
                 Err(error) => format!("{error}\n"),
             };
@@ -318,8 +404,97 @@ mod tests {
         );
         assert_eq!(matrix.acks, [crate::kafka::types::Acks::Leader]);
         assert_eq!(matrix.durabilities, [crate::kafka::types::DurabilityMode::Fsync]);
-        let ignored = "ignored in the driver file: compression.type, ssl.key.password";
+        assert_eq!(load.compression, Codec::Lz4);
+        let ignored = "ignored in the driver file: ssl.key.password";
         assert!(notes.iter().any(|note| note.to_string().ends_with(ignored)), "{notes:?}");
+    }
+
+    const WORKLOAD: &str =
+        "topics: 2\npartitionsPerTopic: 3\nmessageSize: 100\ntestDurationMinutes: 1\n";
+
+    /// Translates `WORKLOAD` with the further keys `more`, and a driver file with `blocks`.
+    fn with_driver(
+        more: &str,
+        blocks: &str,
+        overrides: &[Override],
+    ) -> Result<Workload, ConfigError> {
+        let text = format!("driverClass: kafka\nreplicationFactor: 3\n{blocks}");
+        let driver = Driver::read(&Yaml::read(Path::new("d"), &text)?)?;
+        let (text, remainder) = translated(Path::new("w"), &format!("{WORKLOAD}{more}"), &driver)?;
+        let mut workload = Workload::from_text(Path::new("w"), &text)?;
+        remainder.add_to(&mut workload, overrides);
+        Ok(workload)
+    }
+
+    #[test]
+    fn at_every_rate_each_producer_is_a_compressing_client_of_one_topic() {
+        for rate in [0, 500, UNPACED_RATE] {
+            let more = format!(
+                "producerRate: {rate}\nproducersPerTopic: 10\nuseRandomizedPayloads: true\n\
+                 randomBytesRatio: 0.25\nrandomizedPayloadPoolSize: 7"
+            );
+            let blocks =
+                "commonConfig: buffer.memory=1048576\nproducerConfig: compression.type=zstd";
+            let Workload { load, differences, .. } = with_driver(&more, blocks, &[]).unwrap();
+            assert_eq!((load.producers, load.partition_groups, load.connections), (20, 2, 1));
+            assert_eq!((load.compression, load.buffer_bytes), (Codec::Zstd, 1 << 20));
+            let pool = load.samples.unwrap();
+            assert_eq!((pool.count(), &pool.value(6)[25..]), (7, &[0; 75][..]));
+            assert!(differences.is_empty());
+        }
+    }
+
+    #[test]
+    fn a_payload_file_is_sent_if_the_producers_compress_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |blocks| {
+            with_driver(&format!("payloadFile: {}", file.path().display()), blocks, &[]).unwrap()
+        };
+        let compressed = "producerConfig: compression.type=lz4";
+        assert!(read("").differences.is_empty() && !read(compressed).differences.is_empty());
+        std::fs::write(&file, "ab".repeat(50)).unwrap();
+        let Workload { load, differences, .. } = read(compressed);
+        assert!(load.samples.is_some() && differences.is_empty());
+    }
+
+    #[test]
+    fn only_the_topics_block_or_an_override_chooses_the_min_isr() {
+        let inherits = |blocks, overrides: &[Override]| {
+            with_driver("", blocks, overrides).unwrap().cluster.inherits_min_isr
+        };
+        assert!(inherits("", &[]) && inherits("commonConfig: min.insync.replicas=1", &[]));
+        assert!(!inherits("topicConfig: min.insync.replicas=1", &[]));
+        assert!(!inherits("", &["min_isr=1".parse().unwrap()]));
+    }
+
+    #[test]
+    fn a_property_that_is_left_out_differs_only_if_it_can_change_the_result() {
+        let differs = |blocks| !with_driver("", blocks, &[]).unwrap().differences.is_empty();
+        let changing = [
+            "producerConfig: transactional.id=a",
+            "commonConfig: partitioner.class=a.ByTenant",
+            "topicConfig: compression.type=gzip",
+            "topicConfig: flush.messages=100",
+            "consumerConfig: fetch.min.bytes=100000",
+        ];
+        assert_eq!(changing.into_iter().find(|blocks| !differs(*blocks)), None);
+        let harmless = [
+            "commonConfig: |\n  bootstrap.servers=${hosts}\n  request.timeout.ms=1200000",
+            "producerConfig: |\n  client.id=a\n  retries=0\n  send.buffer.bytes=-1",
+            "topicConfig: |\n  retention.ms=600000\n  retention.bytes=-1\n  compression.type=producer",
+            "consumerConfig: |\n  max.partition.fetch.bytes=10485760\n  fetch.min.bytes=1",
+        ];
+        assert_eq!(harmless.into_iter().find(|blocks| differs(*blocks)), None);
+    }
+
+    #[test]
+    fn a_placeholder_has_its_default_or_is_refused_by_its_name() {
+        let more = "producersPerTopic: ${ackmarkUnset:-4}\nproducerRate: ${ackmarkUnset:-}";
+        let load =
+            with_driver(more, "producerConfig: linger.ms=${ackmarkUnset:-7}", &[]).unwrap().load;
+        assert_eq!((load.producers, load.linger.as_millis()), (8, 7));
+        let error = with_driver("producerRate: ${ackmarkUnset}", "", &[]).unwrap_err().to_string();
+        assert!(error.contains("${ackmarkUnset} has no default"), "{error}");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use saphyr::{LoadableYamlNode as _, MarkedYaml, Marker, Scalar as Plain, YamlData};
 
+use super::placeholders;
 use crate::config::files;
 use crate::config::read::ConfigError;
 use crate::config::secrets;
@@ -15,7 +16,8 @@ use crate::config::workload::limits::check_yaml;
 
 /// The topic properties that are read from an OpenMessaging Benchmark driver file, in addition to
 /// the producers' properties.
-const TOPIC_KEYS: [&str; 3] = ["min.insync.replicas", "flush.messages", "flush.ms"];
+const TOPIC_KEYS: [&str; 4] =
+    ["min.insync.replicas", "flush.messages", "flush.ms", "retention.bytes"];
 
 pub(super) struct Yaml<'a> {
     file: &'a Path,
@@ -61,7 +63,13 @@ impl<'a> Yaml<'a> {
                 YamlData::Value(Plain::Integer(value)) => Some(Scalar::Integer(*value)),
                 YamlData::Value(Plain::FloatingPoint(value)) => Some(Scalar::Float(value.0)),
                 YamlData::Value(Plain::Boolean(value)) => Some(Scalar::Boolean(*value)),
-                YamlData::Value(Plain::String(value)) => Some(Scalar::Text(value.to_string())),
+                YamlData::Value(Plain::String(written)) => {
+                    match placeholders::filled(written, |name| std::env::var(name).ok()) {
+                        // An empty placeholder leaves the key without a value.
+                        text if text.is_empty() && !written.is_empty() => continue,
+                        text => Some(Scalar::Text(text)),
+                    }
+                }
                 YamlData::Value(Plain::Null) => continue,
                 _ => None,
             };
@@ -95,6 +103,13 @@ impl<'a> Yaml<'a> {
         self.values.get(key)?.0.as_ref()
     }
 
+    pub(super) fn text(&self, key: &str) -> Option<&str> {
+        match self.get(key)? {
+            Scalar::Text(text) => Some(text),
+            Scalar::Integer(_) | Scalar::Float(_) | Scalar::Boolean(_) => None,
+        }
+    }
+
     /// Returns the keys that are not in `known`. A key that does not look like a name is replaced
     /// by a placeholder, since it may be a malformed line with a secret.
     pub(super) fn keys_except(&self, known: &[&str]) -> Vec<String> {
@@ -111,10 +126,22 @@ impl<'a> Yaml<'a> {
         default: Option<T>,
         read: impl Fn(&Scalar) -> Result<T, String>,
     ) -> Result<T, ConfigError> {
-        if let Some(Scalar::Text(text)) = self.get(key) {
+        if let Some(text) = self.text(key) {
             files::require_decoded(text).map_err(|problem| self.refused(key, problem))?;
+            if let Some(problem) = placeholders::problem(text) {
+                return Err(self.refused(key, problem));
+            }
         }
         self.parsed(key, default, read)
+    }
+
+    /// Parses the value of `key` with `read`, if the file has that key.
+    pub(super) fn optional<T>(
+        &self,
+        key: &str,
+        read: impl Fn(&Scalar) -> Result<T, String>,
+    ) -> Result<Option<T>, ConfigError> {
+        self.value(key, Some(None), |value| read(value).map(Some))
     }
 
     /// Parses a value like [`Yaml::value`], but tolerates bytes that could not be decoded.

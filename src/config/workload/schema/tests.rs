@@ -120,6 +120,12 @@ fn verdict(table: &str, key: &str, value: &str) -> Result<Workload, String> {
         ("load", "batch_bytes") | ("matrix", "record_bytes") => {
             ("", "cluster.message_bytes_max = \"64MiB\"\n")
         }
+        ("load", "partition_groups") if value == "1000" => {
+            ("producers = 1000\n", "matrix.partitions = [1000]\n")
+        }
+        ("load", "payload_pool") if value != "0" => {
+            ("producers = 1\n", "matrix.record_bytes = [32]\n")
+        }
         ("load", key) if OF_PRODUCERS.contains(&key) && value != default_of(table, key) => {
             ("producers = 1\n", "")
         }

@@ -167,19 +167,21 @@ pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
         local_retention.map(|time| (LOCAL_RETENTION, time.as_millis().to_string()));
     let has_store = cell.cluster.replication.has_store();
     let of_store = [Some(republish), local_retention].into_iter().flatten().filter(|_| has_store);
-    [
-        ("min.insync.replicas", workload.cluster.min_isr.to_string()),
-        ("unclean.leader.election.enable", elects_uncleanly.to_string()),
-        ("unclean.recovery.strategy", strategy.name().to_owned()),
-        (HWM_GATE, cell.hwm_gate.name().to_owned()),
-        (ISR_WAIT, cell.isr_wait.name().to_owned()),
-        (ISR_EXPAND, cell.isr_expand.name().to_owned()),
-    ]
-    .into_iter()
-    .chain(of_store)
-    .chain(workload.cluster.retention_bytes.map(|bytes| (RETENTION_KEY, bytes.to_string())))
-    .map(|(key, value)| (key.to_owned(), value))
-    .collect()
+    let min_isr = ("min.insync.replicas", workload.cluster.min_isr.to_string());
+    let min_isr = Some(min_isr).filter(|_| !workload.cluster.inherits_min_isr);
+    min_isr
+        .into_iter()
+        .chain([
+            ("unclean.leader.election.enable", elects_uncleanly.to_string()),
+            ("unclean.recovery.strategy", strategy.name().to_owned()),
+            (HWM_GATE, cell.hwm_gate.name().to_owned()),
+            (ISR_WAIT, cell.isr_wait.name().to_owned()),
+            (ISR_EXPAND, cell.isr_expand.name().to_owned()),
+        ])
+        .chain(of_store)
+        .chain(workload.cluster.retention_bytes.map(|bytes| (RETENTION_KEY, bytes.to_string())))
+        .map(|(key, value)| (key.to_owned(), value))
+        .collect()
 }
 
 /// The fewest device flushes that could have covered the acknowledged batches in a synced mode.

@@ -13,6 +13,9 @@
 //! Nothing is sent before a batch is ready, so the records that become due until then are appended
 //! ahead of time. This needs only one timer for each batch, whatever the rate.
 //!
+//! At maximum throughput there is no schedule. Records are appended whenever the queues are short,
+//! and count as due when their batch is sent.
+//!
 //! Hot path: a batch's list of records is reused. All times are nanoseconds after the load began.
 
 mod bodies;
@@ -23,6 +26,7 @@ mod recipe;
 mod unanswered;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use rand::{RngExt, SeedableRng};
@@ -71,7 +75,10 @@ struct Batch {
 #[derive(Debug)]
 pub(super) struct Accumulator {
     recipe: Arc<Recipe>,
-    schedule: Schedule,
+    /// The topic's partitions that this producer writes to. All other indexes of partitions in this
+    /// module count from the first of them.
+    pub(super) partitions: Range<usize>,
+    schedule: Option<Schedule>,
     end_ns: u64,
     random: ChaCha8Rng,
     /// The next record of the schedule.
@@ -106,11 +113,14 @@ impl Accumulator {
     /// Creates the accumulator of producer `number`, for a load that ends at `end_ns`.
     pub(super) fn new(recipe: Arc<Recipe>, number: usize, end_ns: u64) -> Accumulator {
         let share = Share { partition: number as u32, of: recipe.producers as u32 };
-        let schedule = Schedule::new(recipe.rate, recipe.arrivals, share, recipe.seed);
+        let schedule =
+            recipe.pace.map(|(rate, arrivals)| Schedule::new(rate, arrivals, share, recipe.seed));
+        let first = number % recipe.partition_groups * recipe.partitions;
         let mut random = ChaCha8Rng::seed_from_u64(!recipe.seed);
         random.set_stream(number as u64);
         Accumulator {
-            next: recipe.draw(schedule.next_ns(), number, &mut random),
+            partitions: first..first + recipe.partitions,
+            next: recipe.draw(schedule.as_ref().map_or(0, Schedule::next_ns), number, &mut random),
             phase: if number == 0 && recipe.has_first_producer { 1.0 } else { random.random() },
             drawn: VecDeque::new(),
             schedule,
@@ -131,7 +141,7 @@ impl Accumulator {
     }
 
     pub(super) fn set_leaders(&mut self, leaders: &[Option<BrokerId>]) {
-        self.choice.set_leaders(leaders);
+        self.choice.set_leaders(&leaders[self.partitions.clone()]);
     }
 
     pub(super) fn extend_to(&mut self, end_ns: u64) {
@@ -143,7 +153,17 @@ impl Accumulator {
     /// the buffer.
     pub(super) fn fill(&mut self, now_ns: u64, unanswered: usize, encoder: &Encoder) {
         self.is_exhausted = false;
+        if self.schedule.is_none() {
+            self.next.due_ns = now_ns;
+            // The queued records are not due yet, so the end of the load drops them.
+            while now_ns >= self.end_ns
+                && let Some(&(_, partition)) = self.heads.first()
+            {
+                self.take(partition, now_ns);
+            }
+        }
         while self.next.due_ns < self.end_ns
+            && self.batches < self.recipe.queued_max
             && (self.next.due_ns <= now_ns || self.next.due_ns <= self.first_ready_ns())
         {
             if !self.append(unanswered, encoder) {
@@ -152,9 +172,12 @@ impl Accumulator {
                 self.is_exhausted = self.next.due_ns <= now_ns;
                 break;
             }
-            self.schedule.advance();
+            let due_ns = self.schedule.as_mut().map_or(now_ns, |schedule| {
+                schedule.advance();
+                schedule.next_ns()
+            });
             self.turn += 1;
-            self.next = Record { due_ns: self.schedule.next_ns(), ..self.draw() };
+            self.next = Record { due_ns, ..self.draw() };
         }
         while self.is_exhausted
             && let Some(&(ready_ns, partition)) = self.heads.last()
@@ -179,8 +202,10 @@ impl Accumulator {
     }
 
     /// Returns the time at which to call [`Accumulator::fill`] again after the call at `filled_ns`,
-    /// unless a response arrives first. Returns `None` if no record is left or the buffer is full.
+    /// unless a response arrives first. Returns `None` if no record is left or the buffer is full,
+    /// and at maximum throughput, where only a send makes room for more records.
     pub(super) fn fill_ns(&self, filled_ns: u64) -> Option<u64> {
+        self.schedule.as_ref()?;
         let (due_ns, has_more) = (self.next.due_ns, self.next.due_ns < self.end_ns);
         let step_ns = if self.first_ready_ns() <= filled_ns { WAITING_STEP_NS } else { 1 };
         (has_more && !self.is_exhausted).then(|| due_ns.next_multiple_of(step_ns))
@@ -305,7 +330,10 @@ impl Accumulator {
         if queue.front()?.records.last()?.due_ns > now_ns {
             return None;
         }
-        let batch = queue.pop_front()?;
+        let mut batch = queue.pop_front()?;
+        if self.schedule.is_none() {
+            batch.records.iter_mut().for_each(|record| record.due_ns = now_ns);
+        }
         let was_listed = self.heads.remove(&(batch.ready_ns, partition));
         debug_assert!(was_listed, "`heads` lists the oldest batch of every partition");
         self.heads.extend(queue.front().map(|next| (next.ready_ns, partition)));
@@ -323,11 +351,12 @@ impl Accumulator {
     /// Returns the number of records that were due at or after `from_ns` and were never taken. This
     /// consumes the schedule.
     pub(super) fn drain_untaken(&mut self, from_ns: u64) -> u64 {
+        let Some(schedule) = &mut self.schedule else { return 0 };
         let queued = self.queues.iter().flatten().flat_map(|batch| &batch.records);
         let mut untaken = queued.filter(|record| record.due_ns >= from_ns).count() as u64;
-        while self.schedule.next_ns() < self.end_ns {
-            untaken += u64::from(self.schedule.next_ns() >= from_ns);
-            self.schedule.advance();
+        while schedule.next_ns() < self.end_ns {
+            untaken += u64::from(schedule.next_ns() >= from_ns);
+            schedule.advance();
         }
         untaken
     }

@@ -48,7 +48,7 @@ pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<
     let began = Instant::now();
     let mut bodies = Bodies::new(recipe, role.ranks);
     let memory_bytes = bodies.free_bytes as f64;
-    let records = recipe.rate.records_per_s() * length.as_secs_f64() / role.ranks as f64;
+    let records = recipe.pace?.0.records_per_s() * length.as_secs_f64() / role.ranks as f64;
     let mut encoder = Encoder::new(recipe, MonotonicTime::ZERO, None);
     for (number, part) in PARTS.iter().enumerate() {
         let mut producer = VirtualProducer::new(recipe, role, number);

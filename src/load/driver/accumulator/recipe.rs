@@ -22,6 +22,9 @@ use crate::load::driver::spec::{CellSpec, RECORD_FIXED_BYTES};
 /// 100,000 records and reserves no memory per batch, so with one record in each batch it holds this
 /// many.
 const LIBRDKAFKA_QUEUE_MAX: usize = 100_000;
+/// The batches that a producer at maximum throughput queues beyond two for each partition. That keeps
+/// a full batch ready for every request, with far less memory than a full `buffer.memory`.
+const SPARE_BATCHES: usize = 4;
 /// The distance in bytes between the reads that preload a sample, since a CPU loads 64-byte cache
 /// lines in pairs. `PRELOAD_STEPS_MAX` reads suffice, because the CPU prefetches the remainder of a
 /// long sample by itself.
@@ -38,18 +41,23 @@ pub(in crate::load::driver) struct Recipe {
     pub(super) batch_records_max: usize,
     /// The time for which librdkafka keeps records without a key on one partition, in nanoseconds.
     pub(super) sticky_ns: u64,
+    /// The number of partitions that each producer writes to. The topic has `partition_groups` times
+    /// as many.
     pub(super) partitions: usize,
+    pub(super) partition_groups: usize,
     /// Whether this process runs the load's first producer. With `--share` on one topic, only the
     /// first load generator does.
     pub(super) has_first_producer: bool,
-    pub(super) rate: Rate,
-    pub(super) arrivals: Arrivals,
+    /// The rate of all producers together and its arrivals, or `None` at maximum throughput.
+    pub(super) pace: Option<(Rate, Arrivals)>,
     pub(super) seed: u64,
     pub(super) batch_bytes: usize,
     pub(super) linger: Duration,
     /// The most batches that a producer's buffer holds. Each batch takes its full size, however few
     /// records it has.
     pub(super) batches_max: usize,
+    /// The number of unsent batches at which a producer stops taking further records.
+    pub(super) queued_max: usize,
     pub(super) partitioner: Partitioner,
     /// The keys, each with the partition that it hashes to. The list is empty if records have no
     /// keys.
@@ -72,11 +80,14 @@ impl Recipe {
     /// Collects the settings, keys and values that the producers of `load.producers` share. Returns
     /// `None` if the load has no such producers.
     pub(in crate::load::driver) fn new(spec: &CellSpec, controls: &Controls) -> Option<Recipe> {
-        let (LoadMode::OpenLoop { rate, arrivals }, producers @ 1..) =
-            (spec.load, spec.independent_producers())
-        else {
-            return None;
+        let producers @ 1.. = spec.independent_producers() else { return None };
+        let pace = match spec.load {
+            LoadMode::OpenLoop { rate, arrivals } => Some((rate, arrivals)),
+            LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => None,
         };
+        let groups = spec.producers.partition_groups;
+        assert!(spec.partitions.is_multiple_of(groups), "the groups of partitions are equal");
+        let partitions = spec.partitions / groups;
         let CellSpec { producers: settings, partitioner, .. } = spec;
         let key_count = match partitioner {
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => spec.key_count,
@@ -85,7 +96,7 @@ impl Recipe {
         let mut random = ChaCha8Rng::seed_from_u64(spec.key_seed.unwrap_or(spec.seed));
         random.set_stream(u64::MAX);
         let keys = std::iter::repeat_with(|| random_key(&mut random))
-            .map(|key| (partition_of(&key, spec.partitions) as usize, key))
+            .map(|key| (partition_of(&key, partitions) as usize, key))
             .take(key_count);
         let (batches_max, batch_records_max) = match settings.client {
             Client::Java => (
@@ -101,14 +112,16 @@ impl Recipe {
             batch_records_max,
             sticky_ns: 1_000_000 * u64::from(settings.sticky_ms),
             producers,
-            partitions: spec.partitions as usize,
+            partitions: partitions as usize,
+            partition_groups: groups as usize,
             has_first_producer: controls.topic.read_partitions.index == 0,
-            rate,
-            arrivals,
+            pace,
             seed: spec.seed,
             batch_bytes: spec.batch_bytes,
-            linger: spec.linger,
+            // At maximum throughput there is always another record, so no batch lingers in vain.
+            linger: pace.map_or(Duration::MAX, |_| spec.linger),
             batches_max,
+            queued_max: pace.map_or(2 * partitions as usize + SPARE_BATCHES, |_| usize::MAX),
             partitioner: *partitioner,
             keys: keys.collect(),
             payload: Payload::new(spec.seed, spec.record_bytes, spec.compressible),
@@ -124,10 +137,13 @@ impl Recipe {
             sequence: AtomicU64::new(0),
             // Reuse compressed batch bodies only for the user's sample values, since generated
             // values must never repeat, and only if the checker need not tell all records apart.
+            // The bodies are prepared for a known rate, and for producers on all partitions.
             reuses_bodies: spec.may_reuse_bodies
                 && settings.compression != Codec::None
                 && settings.samples.is_some()
-                && !spec.keep_history,
+                && !spec.keep_history
+                && pace.is_some()
+                && groups == 1,
             preparation_max: spec.preparation_max,
             next_body: AtomicU64::new(0),
         })

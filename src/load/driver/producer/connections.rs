@@ -36,7 +36,9 @@ impl Producer {
             partition.turn = None;
             partition.spare.clear();
             let previous = partition.channel.take();
-            if let Some(leader) = view.leaders.get(index).copied().flatten() {
+            if let Some(leader) = view.leaders.get(index).copied().flatten()
+                && self.source.writes_to(index)
+            {
                 by_leader.entry(leader).or_default().push((index, previous));
             }
         }
@@ -131,6 +133,10 @@ impl Producer {
         ProducerEvidence {
             sockets: self.by_connection.len(),
             used_per_leader: used.filter(|&used| used > 0).collect(),
+            was_held_back: self
+                .evidence
+                .was_held_back
+                .max(self.rules.backpressure.as_ref().map(|_| false)),
             ..self.evidence.clone()
         }
     }

@@ -30,6 +30,7 @@ use crate::kafka::wire::{self, ProduceParams, ProduceResults};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::link::Link;
 use crate::load::client::write_limit::WriteLimit;
+use crate::load::driver::backpressure::Backpressure;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::{Batching, LoadMode};
 use crate::load::driver::messages::PRODUCE;
@@ -82,6 +83,8 @@ struct Partition {
     /// Batches to retry, in their original order. They are sent before any new batch.
     resend: VecDeque<(BatchFacts, Bytes)>,
     resend_at: MonotonicTime,
+    /// The time before which no new batch is sent, because the consumers were too far behind.
+    held_until: MonotonicTime,
     /// Whether the partition's leader has moved. Nothing is then sent until the metadata is
     /// refreshed.
     awaits_view: bool,
@@ -174,6 +177,7 @@ struct Rules {
     late_limit: Option<Duration>,
     write_limit: Option<Arc<WriteLimit>>,
     gauges: Option<Arc<LoadGauges>>,
+    backpressure: Option<Arc<Backpressure>>,
 }
 
 /// One producer, with its connections to all leaders.
@@ -219,6 +223,7 @@ impl Producer {
         let partition = |_| Partition {
             resend: VecDeque::new(),
             resend_at: MonotonicTime::ZERO,
+            held_until: MonotonicTime::ZERO,
             awaits_view: false,
             sequence: None,
             channel: None,
@@ -278,6 +283,7 @@ impl Producer {
                 late_limit: role.shared.late_limit,
                 write_limit: role.shared.write_limit.clone(),
                 gauges: role.shared.gauges.clone(),
+                backpressure: role.shared.backpressure.clone(),
             },
             began: MonotonicTime::ZERO,
             source: Source::new(spec, role, number),
@@ -501,7 +507,7 @@ impl Producer {
             return Some(partition.resend_at);
         }
         let closes_ns = self.source.ready_ns(index, self.elapsed_ns(self.pumped_at));
-        closes_ns.map(|closes_ns| MonotonicTime(self.began.0 + closes_ns))
+        closes_ns.map(|closes_ns| MonotonicTime(self.began.0 + closes_ns).max(partition.held_until))
     }
 
     /// Panics unless the connections, the partitions and the source agree on which batches are

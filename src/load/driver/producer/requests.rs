@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::config::workload::LingerScope;
 use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::{Acks, MonotonicTime};
+use crate::load::driver::backpressure;
 use crate::load::driver::recorder::BatchFacts;
 use crate::load::driver::spec::Retry;
 use crate::load::driver::trackers::Produced;
@@ -136,6 +137,7 @@ impl Producer {
         let now = self.pumped_at;
         while let Some(partition_index) = self.channels[index].turns.take(now, places) {
             let closes = self.closes(partition_index).filter(|closes| *closes <= now);
+            let closes = closes.filter(|_| !self.holds_back(partition_index));
             let Partition { sequence, resend, turn, channel, .. } =
                 &mut self.partitions[partition_index];
             debug_assert_eq!(*channel, Some(index), "a partition is queued on its own connection");
@@ -152,6 +154,22 @@ impl Producer {
             }
         }
         None
+    }
+
+    /// Returns whether the next batch of partition `index` must wait for the consumers, and if so
+    /// postpones it. A retry never waits.
+    fn holds_back(&mut self, index: usize) -> bool {
+        let (Some(backpressure), partition) =
+            (&self.rules.backpressure, &mut self.partitions[index])
+        else {
+            return false;
+        };
+        let must_wait = partition.resend.is_empty() && !backpressure.admits(index, self.pumped_at);
+        if must_wait {
+            partition.held_until = self.pumped_at.plus(backpressure::POLL);
+            self.evidence.was_held_back = Some(true);
+        }
+        must_wait
     }
 
     /// Takes the next batch for connection `index` that is still lingering. Such a batch becomes
@@ -231,6 +249,13 @@ impl Producer {
                 && let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence
             {
                 sequence.sent();
+            }
+            if let Some(backpressure) = &self.rules.backpressure {
+                backpressure.sent(
+                    index_of(facts.partition),
+                    facts.dues.records(),
+                    expects_response,
+                );
             }
             let checked = self.rules.gauges.as_ref().and_then(|gauges| gauges.checked.as_ref());
             let held_bytes = checked.filter(|_| expects_response).map_or(0, |checked| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
-use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime};
+use crate::kafka::types::{Acks, BrokerId, ErrorCode, MonotonicTime, Offset};
 use crate::kafka::wire::{self, ApiKey, ProducePartitionResponse};
 use crate::load::client::errors::{Reaction, reaction};
 use crate::load::driver::error::{self, DriverError};
@@ -36,6 +36,14 @@ impl Producer {
         let now = round.io.now();
         self.evidence.disconnects += u64::from(self.channels[index].link.up().is_some());
         self.channels[index].link.on_closed(now);
+        if let (Some(backpressure), Acks::None) = (&self.rules.backpressure, self.rules.acks) {
+            let broker = Some(self.channels[index].broker);
+            for (number, partition) in self.partitions.iter().enumerate() {
+                if partition.channel.map(|channel| self.channels[channel].broker) == broker {
+                    backpressure.forget_unread(number);
+                }
+            }
+        }
         self.activate(index);
         self.fail_all(round, index, Failure::Disconnected, now);
         true
@@ -170,7 +178,8 @@ impl Producer {
             return;
         };
         self.release_bytes(&out);
-        self.release_records(round.recorder, facts, received);
+        let end = base_offset.plus(i64::from(facts.dues.records()));
+        self.release_records(round.recorder, facts, Some(end), received);
         if let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence {
             sequence.ended(Some(ErrorCode::None));
             self.reschedule(index_of(facts.partition));
@@ -179,7 +188,6 @@ impl Producer {
         self.on_batch_ended(index_of(facts.partition));
         let received = self.with_slowdown(round, facts, received);
         round.recorder_for(facts, ready).acknowledged(facts, base_offset, result.stamps, received);
-        let end = base_offset.plus(i64::from(facts.dues.records()));
         let produced = Produced::Acknowledged { first_sequence: facts.first_sequence, end };
         round.trackers.announce(index_of(facts.partition), produced);
     }
@@ -193,13 +201,22 @@ impl Producer {
     }
 
     /// Subtracts the records of `batch` from its partition's unanswered records, whose number an
-    /// idempotent librdkafka producer limits.
+    /// idempotent librdkafka producer limits. `end` is the offset after an acknowledged batch.
     ///
     /// A single batch usually has enough records to reach that limit. `window_full`, the count of
     /// waits for the in-flight limit, is therefore increased only if the next batch was ready and
     /// had to wait.
-    fn release_records(&mut self, recorder: &Recorder, batch: &BatchFacts, at: MonotonicTime) {
+    fn release_records(
+        &mut self,
+        recorder: &Recorder,
+        batch: &BatchFacts,
+        end: Option<Offset>,
+        at: MonotonicTime,
+    ) {
         let (index, now_ns) = (index_of(batch.partition), self.elapsed_ns(at));
+        if let Some(backpressure) = &self.rules.backpressure {
+            backpressure.answered(index, batch.dues.records(), end);
+        }
         let partition = &mut self.partitions[index];
         let was_full = partition.awaits_records();
         partition.unanswered_records -= u64::from(batch.dues.records());
@@ -292,7 +309,7 @@ impl Producer {
 
     fn fail(&mut self, round: &mut Round<'_>, out: InFlight, failure: Failure, at: MonotonicTime) {
         self.release_bytes(&out);
-        self.release_records(round.recorder, &out.facts, at);
+        self.release_records(round.recorder, &out.facts, None, at);
         let index = index_of(out.facts.partition);
         let partition = &mut self.partitions[index];
         let error = match failure {

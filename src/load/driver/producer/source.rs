@@ -79,12 +79,24 @@ impl Source {
         }
     }
 
+    /// Returns whether `partition` is in the producer's group of partitions.
+    #[inline]
+    pub(super) fn writes_to(&self, partition: usize) -> bool {
+        match self {
+            Source::Planned(_) => true,
+            Source::Accumulated(accumulator) => accumulator.partitions.contains(&partition),
+        }
+    }
+
     /// Returns the time at which the next batch of `partition` is ready.
     #[inline]
     pub(super) fn ready_ns(&self, partition: usize, now_ns: u64) -> Option<u64> {
         match self {
             Source::Planned(loads) => loads[partition].closes_ns(now_ns),
-            Source::Accumulated(accumulator) => accumulator.ready_ns(partition),
+            Source::Accumulated(accumulator) if self.writes_to(partition) => {
+                accumulator.ready_ns(partition - accumulator.partitions.start)
+            }
+            Source::Accumulated(_) => None,
         }
     }
 
@@ -102,7 +114,8 @@ impl Source {
                 encoders.planned.drain(id, &mut loads[partition], sequence, now)
             }
             Source::Accumulated(accumulator) => {
-                let records = accumulator.take(partition, now.0.checked_sub(encoders.began.0)?)?;
+                let own = partition - accumulator.partitions.start;
+                let records = accumulator.take(own, now.0.checked_sub(encoders.began.0)?)?;
                 let (facts, batch) =
                     encoders.accumulated.as_mut()?.encode(id, &records, sequence, now)?;
                 accumulator.unanswered.add(facts.first_sequence, records);
@@ -122,7 +135,9 @@ impl Source {
     pub(super) fn pop_changed(&mut self) -> Option<usize> {
         match self {
             Source::Planned(_) => None,
-            Source::Accumulated(accumulator) => accumulator.changed.pop(),
+            Source::Accumulated(accumulator) => {
+                Some(accumulator.partitions.start + accumulator.changed.pop()?)
+            }
         }
     }
 

@@ -1,6 +1,6 @@
 //! Tests independent producers, which batch and choose partitions as Kafka's Java client does.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::*;
@@ -73,6 +73,44 @@ fn records_are_released_under_acks_0_although_no_response_arrives() {
     let spec = CellSpec { acks: Acks::None, idempotent: false, ..java(2_000.0, 5) };
     let counts = run(&mut Fake::new(3), &sticky(2, spec)).unwrap().counts;
     assert_eq!([counts.records_sent, counts.records_consumed], [2_000; 2]);
+}
+
+#[test]
+fn at_maximum_throughput_each_sends_full_compressed_batches_until_the_load_ends() {
+    for (partitioner, acks) in
+        [(Partitioner::Sticky, Acks::All), (Partitioner::KeyRandom, Acks::Leader)]
+    {
+        let (warmup, duration) = (Duration::ZERO, Duration::from_millis(20));
+        let load = LoadMode::MaxThroughput;
+        let spec =
+            CellSpec { load, warmup, duration, partitioner, acks, ..sticky(4, java(1.0, 0)) };
+        let mut spec = CellSpec { compressible: 0.5, ..spec };
+        spec.producers.compression = Codec::Lz4;
+        let mut fake = Fake::new(3);
+        fake.answer_ns = 2 * MS;
+        let outcome = run(&mut fake, &spec).unwrap();
+        let counts = &outcome.counts;
+        assert_eq!([counts.records_due, counts.records_consumed], [counts.records_sent; 2]);
+        assert_eq!(fake.producing.len(), 12);
+        assert!(counts.batches_sent > 4 * 5 * 10, "{counts:?}");
+        assert!(counts.records_sent > 24 * counts.batches_sent, "{counts:?}");
+        assert!(outcome.wall < 2 * duration, "the load ends without waiting for a timeout");
+    }
+}
+
+#[test]
+fn each_writes_only_to_its_group_of_partitions() {
+    for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom, Partitioner::RoundRobin] {
+        let mut spec = CellSpec { partitioner, partitions: 6, ..sticky(6, java(3_000.0, 5)) };
+        spec.producers.partition_groups = 3;
+        let mut fake = Fake::new(3);
+        sustain(&mut fake, &spec);
+        let writers = |log| headers(log).map(|header| header.producer_id).collect::<BTreeSet<_>>();
+        let writers: Vec<_> = fake.logs.iter().map(writers).collect();
+        assert!(writers.chunks(2).all(|group| group[0] == group[1] && group[0].len() == 2));
+        assert_eq!(writers.iter().flatten().collect::<BTreeSet<_>>().len(), 6);
+        assert_eq!(fake.producing.len(), 12, "each connects only to the leaders of its group");
+    }
 }
 
 #[test]

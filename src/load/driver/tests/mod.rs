@@ -1,5 +1,6 @@
 //! Runs whole cells against a fake cluster in virtual time.
 
+mod backpressure;
 mod door;
 mod evidence;
 mod existing_topic;
