@@ -33,7 +33,6 @@ fn the_defaults_are_used_only_with_a_note_and_never_for_text_without_a_known_key
         ("", true),
         ("\u{feff}# linger.ms=9", true),
         ("sasl.username=orders", true),
-        ("mp.messaging.outgoing.orders.linger.ms=9", true),
         ("linger.ms=9", false),
         ("spring.kafka.producer.acks=all", false),
     ] {
@@ -44,6 +43,26 @@ fn the_defaults_are_used_only_with_a_note_and_never_for_text_without_a_known_key
         let (status, printed, said) = run_with(text, DRY_RUN);
         assert!(said.contains("app: has no key of a Kafka producer"), "{text}: {said}");
         assert_eq!((status, printed.as_str()), (2, ""));
+    }
+}
+
+#[test]
+fn a_file_that_is_ambiguous_or_has_unread_settings_is_refused_with_the_way_on() {
+    let of_both = "key.serializer=a.Text\nrequest.required.acks=1";
+    for (text, way_on) in [
+        (of_both, "--client java or --client librdkafka"),
+        ("mp.messaging.outgoing.orders.linger.ms=9", "pass that file as --producer-config"),
+        ("acks=all\nkafka.linger.ms=9", "write it as linger.ms"),
+        ("[producer]\nacks=all\n[metrics_producer]\nacks=1", "pass --acks"),
+        ("linger.ms=\"9\"", "quotes"),
+    ] {
+        let (status, _, said) = run_with(text, DRY_RUN);
+        assert!(status == 2 && said.contains(way_on), "{text}: {said}");
+    }
+    for (client, acks) in [("java", "acks=all"), ("librdkafka", "acks=1")] {
+        let (status, plan, said) = run_with(of_both, &format!("{DRY_RUN} --client {client}"));
+        assert!(status == 0 && plan.contains(acks), "{plan}{said}");
+        assert_eq!(said.contains("the Java client ignores it too"), client == "java", "{said}");
     }
 }
 

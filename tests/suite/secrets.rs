@@ -114,10 +114,12 @@ fn no_result_holds_a_secret_of_the_producers_file() {
     let mut random = ChaCha8Rng::seed_from_u64(2);
     let readable = LINES.repeat(20).into_iter().filter(|line| !line.contains("\\u"));
     let lines: String = readable.map(|line| planted(line, &mut random)).collect();
-    fs::write(folder.path().join("p"), format!("{PROVIDER}{lines}")).unwrap();
+    let text = format!("{PROVIDER}spring.kafka.producer.acks=all\n{lines}");
+    fs::write(folder.path().join("p"), text).unwrap();
     let login = format!("bootstrap.servers={},\\\npin={MARK}", cluster.address(1));
     fs::write(folder.path().join("c"), login).unwrap();
-    let drive = "drive --command-config c --producer-config p --need 10/s --p99 3s --budget 10s";
+    let drive = "drive --command-config c --producer-config p --need 10/s --p99 3s --budget 10s \
+                 --client java --waive acks,batch.size,linger.ms,processing.guarantee,retries";
     let screen = said(folder.path(), drive);
     assert!(!screen.contains(MARK), "{screen}");
     let mut surveys = fs::read_dir(folder.path().join("results/survey")).expect(&screen);

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::config::client_files::{Application, ClientFile, SEE_LOG, Setting, dotted};
+use crate::config::client_files::{Application, ClientFile, SEE_LOG, Setting, dotted, tuned_key};
 use crate::config::difference::{Difference, Differences};
 use crate::config::secrets::NO_KEY;
 use crate::config::setup::keys::{self, Role};
@@ -61,7 +61,8 @@ pub(in crate::cli) fn affects_load(name: &str) -> bool {
     match keys::find(name) {
         Some(key) => !matches!(key.role, Role::Harmless | Role::Connection),
         None => {
-            intended_key(name).is_some() || GUARANTEES.iter().any(|(key, _)| name.ends_with(key))
+            intended_key(name).or(tuned_key(name)).is_some()
+                || GUARANTEES.iter().any(|(key, _)| name.ends_with(key))
         }
     }
 }
@@ -275,6 +276,12 @@ impl ProducerFile {
                 GUARANTEES.iter().find(|(key, plain)| name.ends_with(key) && value != *plain);
             if let Some((key, _)) = guarantee {
                 self.report_effect(&name, key, TRANSACTIONS);
+                continue;
+            }
+            if let Some(key) = tuned_key(&name).filter(|key| !self.is(key, &value)) {
+                let problem = format!("ackmark does not read {key} under this name");
+                let remedy = format!("if it is your producers' setting, write it as {key}");
+                self.report_difference(&name, key, &problem, &remedy);
                 continue;
             }
             let reason = match client.key(&name).or(keys::find(&name)) {
@@ -569,10 +576,10 @@ pub(super) mod tests {
 
     #[test]
     fn a_key_that_only_resembles_a_producers_is_named_without_its_value() {
-        let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9";
-        let all = format!("{text} app.processing.guarantee=exactly_once_v2");
+        let text = "batch.num.messages=5 http_retries=9 linger.sm=9";
+        let all = format!("{text} app.processing.guarantee=exactly_once_v2 kafka_linger_ms=9");
         let (choices, file) = read(&all, ProducerChoices::default());
-        assert_eq!(waivable(&file), "processing.guarantee");
+        assert_eq!(waivable(&file), "processing.guarantee,linger.ms");
         assert_eq!(
             (file.unapplied.join(" ").as_str(), choices.linger),
             (text.replace("=9", "").as_str(), None)

@@ -167,14 +167,17 @@ impl ProducerFlags {
             )?,
             None => std::mem::take(&mut login),
         };
+        if let Some(refusal) = own.refusal {
+            return Err(refusal);
+        }
         own.choose_producer(self.logged_producer.as_deref())?;
         let others = own.settings.iter().filter(|(key, _)| !producer_file::affects_load(key));
         let path = self.producer_config.as_ref();
         let unused =
             path.and_then(|path| client_files::unused(&path.display().to_string(), others));
-        let client = own.client;
+        let (client, ignored) = (own.client, std::mem::take(&mut own.notes));
         let mut file = ProducerFile::new(login, own);
-        file.notes.extend(unused);
+        file.notes.extend(ignored.into_iter().chain(unused));
         Ok((client, file))
     }
 }

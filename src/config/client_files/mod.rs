@@ -38,6 +38,7 @@ use self::placeholders::Environment;
 pub(crate) use self::properties::{JAAS, Properties, read_client_file, read_properties, unused};
 use self::properties::{entries, librdkafka_entries};
 pub(crate) use self::setting::Setting;
+pub(crate) use self::unread::tuned_key;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 
@@ -176,12 +177,14 @@ impl ClientFile {
                 && of_librdkafka
                     .is_some_and(|key| !matches!(key.role, Role::Connection | Role::Harmless))
         };
-        let ignored = settings.extract_if(.., |name, _| is_ignored(name));
-        let notes = ignored
+        let notes = settings
+            .iter()
+            .filter(|(name, _)| is_ignored(name))
             .map(|(_, setting)| {
                 format!("{}: not used: the Java client ignores it too", setting.origin)
             })
             .collect();
+        settings.retain(|name, _| !is_ignored(name));
         ClientFile { client, settings, notes, ..ClientFile::default() }
     }
 }

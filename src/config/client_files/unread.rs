@@ -24,7 +24,8 @@ const COMMON_KEYS: [&str; 7] = [
 ];
 const PRODUCER_WORDS: [&str; 3] = ["kafka", "outgoing", "producer"];
 /// The words in a prefix that show that a key is not the producer's.
-const OTHER_WORDS: [&str; 4] = ["admin", "consumer", "incoming", "listener"];
+/// Debezium has a second producer for its schema history.
+const OTHER_WORDS: [&str; 5] = ["admin", "consumer", "history", "incoming", "listener"];
 /// The maximum length of a client's key in bytes, which bounds the search in a very long key.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -35,9 +36,7 @@ pub(super) fn refusal(settings: &BTreeMap<String, Setting>) -> Option<String> {
     if roles.contains(&Role::Applied) {
         return None;
     }
-    // What ackmark does not read of Spring's own keys, Spring does not pass to a producer either.
-    let unread =
-        || settings.iter().filter(|(key, _)| !is_known(key) && !key.starts_with("spring."));
+    let unread = || settings.iter().filter(|(key, _)| is_unread(key));
     let found = |counts: fn(&str, &Key) -> bool| {
         unread().find_map(|(key, setting)| {
             // The map's keys are in lower case, which hides the words of `LingerMs`.
@@ -49,6 +48,18 @@ pub(super) fn refusal(settings: &BTreeMap<String, Setting>) -> Option<String> {
         })
     };
     found(tunes_producer).or_else(|| found(connects_producer).filter(|_| roles.is_empty()))
+}
+
+/// Returns the applied producer key that the unread `key` stands for, if the application probably
+/// passes it to its producer.
+pub(crate) fn tuned_key(key: &str) -> Option<&'static str> {
+    meant(key, tunes_producer).filter(|_| is_unread(key))
+}
+
+/// Returns whether `key` is neither a client's nor Spring's. What ackmark does not read of Spring's
+/// keys, Spring does not pass to a producer either.
+fn is_unread(key: &str) -> bool {
+    !is_known(key) && !key.starts_with("spring.")
 }
 
 /// Returns whether `key` is a client's key under any prefix or in any spelling, or its `setting` is
