@@ -23,14 +23,16 @@ pub(super) fn completed(
     certificate: &[u8],
 ) -> Result<PrivateKeyDer<'static>, rustls::Error> {
     let Some((curve, secret)) = bare_key(key.secret_der()) else { return Ok(key) };
-    let algorithm = match curve {
-        curve if curve == OID_EC_P256 => &ECDSA_P256_SHA256_ASN1_SIGNING,
-        curve if curve == OID_NIST_EC_P384 => &ECDSA_P384_SHA384_ASN1_SIGNING,
+    let (algorithm, secret_bytes) = match curve {
+        curve if curve == OID_EC_P256 => (&ECDSA_P256_SHA256_ASN1_SIGNING, 32_usize),
+        curve if curve == OID_NIST_EC_P384 => (&ECDSA_P384_SHA384_ASN1_SIGNING, 48),
         _ => return Ok(key),
     };
     let Ok((_, certificate)) = x509_parser::parse_x509_certificate(certificate) else {
         return Ok(key);
     };
+    // Some writers drop the leading zeros of the secret number.
+    let secret = &[&vec![0; secret_bytes.saturating_sub(secret.len())], secret].concat();
     let public = &certificate.public_key().subject_public_key.data;
     EcdsaKeyPair::from_private_key_and_public_key(algorithm, secret, public, &SystemRandom::new())
         .map_err(|_| InconsistentKeys::KeyMismatch)?;
@@ -65,4 +67,25 @@ fn sec1(secret: &[u8], public: &[u8]) -> Option<Vec<u8>> {
         field.write_der(&mut contents).ok()?;
     }
     Any::from_tag_and_data(Tag::Sequence, &contents).to_der_vec().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The bytes before a secret number of 31 bytes, in a P-256 key without its public key.
+    const HEAD: &[u8] = b"\x30\x40\x02\x01\x00\x30\x13\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\
+        \x2a\x86\x48\xce\x3d\x03\x01\x07\x04\x26\x30\x24\x02\x01\x01\x04\x1f";
+
+    #[test]
+    fn a_secret_number_without_its_leading_zero_is_accepted() {
+        let secret = |pair: &rcgen::KeyPair| pair.serialized_der()[36..68].to_vec();
+        let mut pairs = std::iter::repeat_with(|| rcgen::KeyPair::generate().unwrap());
+        let pair = pairs.find(|pair| secret(pair)[0] == 0).unwrap();
+        let certificate = rcgen::CertificateParams::default().self_signed(&pair).unwrap();
+        let key = PrivateKeyDer::Pkcs8([HEAD, &secret(&pair)[1..]].concat().into());
+        let key = completed(key, certificate.der()).unwrap();
+        assert!(matches!(key, PrivateKeyDer::Sec1(_)));
+        assert_eq!(key.secret_der()[7..39], secret(&pair));
+    }
 }

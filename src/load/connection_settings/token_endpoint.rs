@@ -133,6 +133,7 @@ impl Endpoint {
         };
         let (mut sender, connection) = http1::Builder::new()
             .title_case_headers(true)
+            .max_headers(1000)
             .ignore_invalid_headers_in_responses(true)
             .handshake(TokioIo::new(stream))
             .await

@@ -197,3 +197,11 @@ fn validity_periods_hold_and_a_truncated_certificate_is_rejected() {
         assert_eq!(times.map(is_valid), [false, true, true, false]);
     }
 }
+
+#[test]
+fn a_malformed_certificate_fails_only_a_store_that_has_no_other() {
+    let good = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap().cert.der().clone();
+    let malformed = CertificateDer::from(good[..good.len() / 2].to_vec());
+    assert!(Trust::configured(vec![malformed.clone(), good]).is_ok());
+    assert!(Trust::configured(vec![malformed]).is_err());
+}

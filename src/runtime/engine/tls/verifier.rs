@@ -42,11 +42,15 @@ impl From<RootCertStore> for Trust {
 }
 
 impl Trust {
-    /// Trusts the certificates of the user's store, and what the authorities among them signed.
+    /// Trusts the certificates of the user's store, and what the authorities among them signed. A
+    /// malformed certificate is passed over, unless the store has no other.
     pub(crate) fn configured(certificates: Vec<CertificateDer<'static>>) -> Result<Trust, Error> {
         let mut authorities = RootCertStore::empty();
+        if certificates.iter().all(|der| parse(der).is_err()) {
+            return Err(CertificateError::BadEncoding.into());
+        }
         for der in &certificates {
-            if is_authority(&parse(der)?) {
+            if parse(der).is_ok_and(|certificate| is_authority(&certificate)) {
                 authorities.add(der.clone())?;
             }
         }
