@@ -246,3 +246,20 @@ fn other_work_on_the_disk_is_named_first_by_the_gate_and_the_trend_page() {
     let page = fs::read_to_string(page).unwrap();
     assert!(page.contains("failed with a REGRESSION") && page.contains(disturbance), "{page}");
 }
+
+#[test]
+fn an_upgrade_of_kafka_is_judged_and_named() {
+    let job = Job::new();
+    let [old, new] = [(1.0, "4.1.2"), (3.0, "4.2.0")].map(|(factor, version)| {
+        let mut result = scaled(factor, 0.002);
+        result.environment.kafka_version = version.into();
+        result
+    });
+    job.night(&["gate", "--record"], &old, &[]);
+    for (command, expected) in [("gate", 1), ("trend", 0)] {
+        let (code, text) = job.night(&[command], &new, &[]);
+        assert!(code == expected && text.contains("Kafka 4.1.2 -> 4.2.0"), "{text}");
+    }
+    let (base, new) = (job.files.store("base", &old), job.files.store("slow", &new));
+    assert!(status(&["compare", &base, &new], 0).0.contains(", Kafka 4.2.0\n"));
+}

@@ -93,6 +93,9 @@ pub struct Side {
     pub started_at: String,
     /// The version of ackmark that made the measurements.
     pub version: String,
+    /// The version of Apache Kafka, if the runs started it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kafka_version: Option<String>,
 }
 
 /// The comparison of one cell.
@@ -187,6 +190,7 @@ pub(crate) fn joined(reports: Vec<Report>, options: &Options) -> Option<Report> 
         for (side, more) in [(&mut joined.base, report.base), (&mut joined.new, report.new)] {
             side.workload = format!("{} + {}", side.workload, more.workload);
             side.run_ids.extend(more.run_ids);
+            side.kafka_version = side.kafka_version.take().or(more.kafka_version);
         }
         joined.cells.extend(report.cells);
         joined.only_in_base.extend(report.only_in_base);
@@ -273,6 +277,7 @@ fn side<'a>(runs: impl Iterator<Item = &'a RunResult> + Clone) -> Side {
         workload: of_first(|run| &run.workload.name),
         started_at: of_first(|run| &run.started_at),
         version: of_first(|run| &run.tool.version),
+        kafka_version: first.and_then(|run| run.environment.kafka_version.get().cloned()),
         run_ids: runs.map(|run| run.run_id.clone()).collect(),
     }
 }

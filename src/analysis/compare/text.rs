@@ -30,7 +30,9 @@ fn heading(report: &Report) -> Block {
             count => format!(", {count} runs"),
         };
         let (name, started, version) = (&side.workload, &side.started_at, &side.version);
-        Block::Paragraph(one_line(format!("{label} {name}, {started}{runs}, ackmark {version}")))
+        let mut line = format!("{label} {name}, {started}{runs}, ackmark {version}");
+        line.extend(side.kafka_version.iter().map(|version| format!(", Kafka {version}")));
+        Block::Paragraph(one_line(line))
     };
     let allowed = Block::Warnings(
         report.allowed.iter().map(|obstacle| one_line(format!("allowed, {obstacle}"))).collect(),

@@ -23,6 +23,7 @@ impl Entry {
     /// name with its original workload. Returns `None` if `runs` is empty.
     pub(crate) fn joined(workload: &str, runs: Vec<Entry>) -> Option<Entry> {
         let mut joined = runs.first()?.clone();
+        joined.kafka_version = runs.iter().find_map(|run| run.kafka_version.clone());
         joined.repeats = runs.iter().filter_map(|run| run.repeats).min();
         joined.steal_percents = runs.iter().flat_map(|run| run.steal_percents.clone()).collect();
         joined.sent_loads = runs.iter().flat_map(|run| run.sent_loads.clone()).collect();

@@ -61,6 +61,9 @@ pub struct Entry {
     pub(super) machine_facts: Facts,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) cluster: Option<Cluster>,
+    /// The version of Apache Kafka, if the run started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) kafka_version: Option<String>,
     /// The smallest number of repeats among the cells that have a confidence interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<usize>,
@@ -197,6 +200,7 @@ impl Entry {
             cells,
             machine_facts: result.environment.machine_facts(),
             cluster: Some(result.environment.measured_cluster()),
+            kafka_version: result.environment.kafka_version.get().cloned(),
             repeats: repeats.filter(|count| *count > 1).min(),
             workload_settings: settings::of(result),
             build_digest: Some(settings::build_digest(result)),
@@ -211,7 +215,11 @@ impl Entry {
     pub(crate) fn escape_texts(&mut self) {
         let Entry { run_id, started_at, commit, version, machine_name, workload, .. } = self;
         let own = [run_id, started_at, commit, version, machine_name, workload];
-        let further = self.ancestor_of.iter_mut().chain(&mut self.disturbances);
+        let further = self
+            .ancestor_of
+            .iter_mut()
+            .chain(&mut self.kafka_version)
+            .chain(&mut self.disturbances);
         own.into_iter().chain(further).for_each(escape_controls);
         self.cluster
             .iter_mut()

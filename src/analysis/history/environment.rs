@@ -17,8 +17,15 @@ const SETTINGS: &str = "filesystem.mount_options cpu.governor device.scheduler d
     device.request_kibibytes_max device.writeback_throttle_us device.no_merges \
     device.completion_affinity device.polled";
 
-/// The keys of the machine facts that do not prevent a comparison, but may move metrics.
-const VERSIONS: [&str; 2] = ["device.firmware", "cpu.microcode"];
+/// Reads the version of a component from a run, if the run recorded it.
+type Version = fn(&Entry) -> Option<&String>;
+
+/// The names of the versions that do not prevent a comparison, but may move metrics.
+const VERSIONS: [(&str, Version); 3] = [
+    ("device.firmware", |run| run.machine_facts.get("device.firmware")),
+    ("cpu.microcode", |run| run.machine_facts.get("cpu.microcode")),
+    ("Kafka", |run| run.kafka_version.as_ref()),
+];
 
 fn is_setting(key: &str) -> bool {
     (key.starts_with("kernel.") && key != MEMORY)
@@ -91,8 +98,9 @@ pub(super) fn changes(runs: &[&Entry]) -> Vec<(usize, String)> {
             changes.into_iter().for_each(|(at, before, after)| add(at, key, before, after));
         }
     }
-    for key in VERSIONS {
-        let known = facts.iter().filter_map(|(at, facts)| Some((*at, facts.get(key)?.as_str())));
+    for (key, version) in VERSIONS {
+        let known =
+            runs.iter().enumerate().filter_map(|(at, run)| Some((at, version(run)?.as_str())));
         let (positions, versions): (Vec<usize>, Vec<&str>) =
             known.filter(|(_, version)| *version != UNKNOWN).unzip();
         if alternates(&versions) {

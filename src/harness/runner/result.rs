@@ -69,6 +69,8 @@ pub(crate) struct Measurements {
     pub(crate) death: Option<String>,
     /// Why syncs in the data directory may not reach stable storage, if there is doubt.
     pub(crate) power_loss_doubt: Option<String>,
+    /// The version of Apache Kafka, once the run has started it.
+    pub(crate) kafka_version: Option<String>,
     /// The latest reading of each broker's clock.
     pub(crate) clocks: Vec<(BrokerId, Sighting)>,
     /// Whether to sample how busy each thread is.
@@ -95,6 +97,7 @@ impl Measurements {
             failures: vec![None; cells],
             death: None,
             power_loss_doubt: None,
+            kafka_version: None,
             clocks: Vec::new(),
             samples_threads: false,
             procedure: None,
@@ -294,6 +297,9 @@ impl Measurements {
             warnings: Vec::new(),
             differences: workload.differences.with(group::unfinished_pause(groups)),
         };
+        if let Some(version) = &self.kafka_version {
+            result.environment.kafka_version = version.as_str().into();
+        }
         result.add_warnings(warnings);
         result
     }

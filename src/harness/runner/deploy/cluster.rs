@@ -172,6 +172,7 @@ impl<'a> Run<'a> {
             load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
         let cluster = rested.map_or_else(|| Cluster::start(plan, driver_threads), Ok)?;
         if block.system == SystemKind::Kafka {
+            self.measurements.kafka_version = plan.kafka.map(|jars| jars.version().to_owned());
             let brokers = cluster.brokers().iter();
             self.deleted_logs.data_dirs =
                 brokers.map(|broker| cluster.data_dir(broker.id)).collect();

@@ -222,6 +222,7 @@ fn joined(host: &RecordedEnvironment, recorded: &RecordedEnvironment) -> Recorde
     let (mut environment, mut own) = (host.clone(), recorded.clone());
     environment.data_directories = mem::take(&mut own.data_directories);
     environment.other_work = mem::take(&mut own.other_work);
+    environment.kafka_version = mem::take(&mut own.kafka_version);
     // The run does not use the load generator's disk, so the facts about that disk are omitted.
     (own.filesystem, own.device, own.direct_io) = Default::default();
     (own.disk, own.pool_members, own.fingerprint) = Default::default();

@@ -55,6 +55,8 @@ table! {
         driver: Fact<Box<RecordedEnvironment>>,
         /// The measured cluster, if the run did not start it.
         cluster: Fact<Cluster>,
+        /// The version of Apache Kafka, if the run started it.
+        kafka_version: Fact<String>,
         /// The topic or the topic settings that the user gave.
         topic: Fact<String>,
         /// Whether a configuration file described the producers.
