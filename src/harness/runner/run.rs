@@ -15,12 +15,10 @@ use crate::config::cells::Block;
 use crate::config::workload::Workload;
 use crate::harness::deployment::child::Ending;
 use crate::harness::deployment::embedded::ClusterError;
-use crate::harness::deployment::external::External;
 use crate::harness::deployment::hosts::{HostError, Hosts};
 use crate::harness::machine::aftermath;
 use crate::harness::machine::{Environment, FloorError, owned_folder};
 use crate::load::client::blocking::ClientError;
-use crate::load::client::run_topics::RunTopics;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::schedule::RateError;
 use crate::runtime::measure::clock::BothClocks;
@@ -146,22 +144,13 @@ pub fn run(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
-    run_on(settings, None, None, stop, progress)
+    run_on(settings, None, stop, progress)
 }
 
-/// A [`Subject`] that is ready to run, meaning that an external cluster has been probed.
-#[derive(Clone, Copy)]
-enum Target<'a> {
-    Embedded(&'a LaunchOptions),
-    External(&'a External),
-}
-
-/// Runs the workload like [`run`]. `probed` is the external cluster, if the caller has already
-/// probed it. A verdict (`--need`) sets `unbroken` to measure each cell on an external cluster in
-/// one uninterrupted run.
+/// Runs the workload like [`run`]. A verdict (`--need`) sets `unbroken` to measure each cell on an
+/// external cluster in one uninterrupted run.
 pub(crate) fn run_on(
     settings: &Settings,
-    probed: Option<&External>,
     unbroken: Option<Method>,
     stop: &AtomicBool,
     progress: &mut Progress,
@@ -170,24 +159,14 @@ pub(crate) fn run_on(
     let hosts = connect(settings, stop, progress)?;
     let hosts = hosts.as_ref();
     let mut fitted = space::with_retention(settings, hosts, progress);
-    let connected;
-    let target = match (&settings.subject, probed) {
-        (Subject::Embedded(launch), _) => Target::Embedded(launch),
-        (Subject::External(..), Some(external)) => Target::External(external),
-        (Subject::External(bootstrap, access), None) => {
-            let workload = &fitted.workload;
-            subject::check_external(workload, &bootstrap.to_string())?;
-            connected = subject::probe_external(
-                (*bootstrap, access),
-                workload,
-                &settings.run_id,
-                &RunTopics::default(),
-                subject::TopicWishes::default(),
-            )?;
-            Target::External(&connected)
-        }
+    let external = match &settings.subject {
+        Subject::Embedded(_) => None,
+        Subject::External(external) => Some(&**external),
     };
-    let external = if let Target::External(external) = target { Some(external) } else { None };
+    assert!(
+        external.is_none_or(|external| external.load.write_limit.is_some()),
+        "a load on a running cluster runs under the safety checks of `drive`"
+    );
     if let Some(note) = engines::resolve(&mut fitted.workload, hosts, external) {
         progress.note(&note);
     }
@@ -211,11 +190,11 @@ pub(crate) fn run_on(
     };
     let mut measurements = Measurements::new(workload);
     let mut cluster = None;
-    let (environment, floors) = match target {
-        Target::Embedded(launch) => {
+    let (environment, floors) = match &settings.subject {
+        Subject::Embedded(launch) => {
             run_in_folder(settings, (launch, hosts), stop, progress, &mut measurements)?
         }
-        Target::External(external) => {
+        Subject::External(external) => {
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
             // Report the topic settings that the cluster rejected. A verdict (`--need`), which
             // sets `unbroken`, needs no ackmark-specific setting, so it reports them only if a
@@ -276,7 +255,7 @@ fn processes(settings: &Settings) -> usize {
         Subject::Embedded(launch) if launch.hosts.is_none() => {
             cluster.controllers + cluster.brokers + 1
         }
-        Subject::Embedded(_) | Subject::External(..) => 1,
+        Subject::Embedded(_) | Subject::External(_) => 1,
     }
 }
 

@@ -18,7 +18,6 @@ use super::space_check::SpaceGuard;
 use super::target::Plan;
 use super::topic::TopicChoice;
 use super::watcher::{self, Watch, Watcher, answer_timeout, knock};
-use super::workload::explain_stop;
 use super::{DriveError, Loaded, Remote, cross_checker, topic_admission};
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
@@ -368,16 +367,10 @@ impl Remote for RealCluster<'_> {
         let Plan { workload, unbroken, mut external, topic_description, .. } = plan;
         external.load.write_limit = Some(guard.limit());
         let run_id = self.next_run_id(&mut external);
-        let subject = Subject::External(external.bootstrap(), self.access.clone());
+        let subject = Subject::External(Box::new(external.clone()));
         let settings = Settings { workload, subject, run_id: run_id.clone() };
 
-        let outcome = run::run_on(
-            &settings,
-            Some(&external),
-            unbroken,
-            &self.conduct.stop,
-            &mut live.progress(),
-        );
+        let outcome = run::run_on(&settings, unbroken, &self.conduct.stop, &mut live.progress());
         let watched = watcher.finish();
         // The last cross-check may find a foreign record, which then explains the stop best.
         drop(cross_checks);
@@ -403,7 +396,7 @@ impl Remote for RealCluster<'_> {
             result.mark_topic(description);
         }
         if let Some(reason) = guard.reason() {
-            explain_stop(&mut result, &reason);
+            result.explain_interruption(&reason);
         }
         Ok(Loaded { result, stop, start_offset_ms, end_readings })
     }

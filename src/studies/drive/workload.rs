@@ -8,7 +8,7 @@ use super::space::{self, Placement, TopicLoad, size};
 use super::target::{Plan, Target};
 use super::write_bound::{self, UnknownRoom};
 use super::{DriveError, Loaded, briefing};
-use crate::analysis::results::schema::{INTERRUPTED, RunResult};
+use crate::analysis::results::schema::RunResult;
 use crate::config::workload::Workload;
 use crate::harness::runner::ExpectedDuration;
 use crate::harness::runner::reason::with_sources;
@@ -171,18 +171,6 @@ pub(crate) fn run(
                 .to_owned(),
         ),
     };
-    explain_stop(&mut result, &reason);
+    result.explain_interruption(&reason);
     Ok((result, Some(format!("{reason}: {advice}"))))
-}
-
-/// Replaces the status "interrupted" with `reason` throughout `result`.
-pub(super) fn explain_stop(result: &mut RunResult, reason: &str) {
-    let mut reasons = vec![&mut result.status_reason];
-    for cell in &mut result.cells {
-        reasons.push(&mut cell.status_reason);
-        reasons.extend(cell.repeats.iter_mut().map(|repeat| &mut repeat.status_reason));
-    }
-    for text in reasons.into_iter().flatten() {
-        *text = text.replace(INTERRUPTED, reason);
-    }
 }

@@ -31,8 +31,8 @@ pub enum Subject {
     /// Clusters that the run starts itself, one for each block (a group of cells with the same
     /// cluster settings).
     Embedded(LaunchOptions),
-    /// An existing cluster, given by its bootstrap address and connection settings.
-    External(SocketAddr, Access),
+    /// An existing cluster, which `ackmark drive` has probed and watches.
+    External(Box<External>),
 }
 
 /// Where and how nodes are started.
