@@ -80,7 +80,9 @@ mod tests {
     #[test]
     fn a_secret_number_without_its_leading_zero_is_accepted() {
         let secret = |pair: &rcgen::KeyPair| pair.serialized_der()[36..68].to_vec();
-        let mut pairs = std::iter::repeat_with(|| rcgen::KeyPair::generate().unwrap());
+        let mut pairs = std::iter::repeat_with(|| {
+            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap()
+        });
         let pair = pairs.find(|pair| secret(pair)[0] == 0).unwrap();
         let certificate = rcgen::CertificateParams::default().self_signed(&pair).unwrap();
         let key = PrivateKeyDer::Pkcs8([HEAD, &secret(&pair)[1..]].concat().into());
