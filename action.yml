@@ -17,6 +17,9 @@ inputs:
   drive-flags:
     description: Flags for `ackmark drive` with the input bootstrap, separated by spaces, such as --max-write 1GB or --command-config FILE
     default: ""
+  waive:
+    description: Differences between what was asked and what runs that the job accepts, separated by commas, as for `--waive`
+    default: ""
   program:
     description: Path of an ackmark executable or of the archive from `make dist`; by default, the action builds its own version with cargo and caches it for later jobs
     default: ""
@@ -87,6 +90,7 @@ runs:
         DATA: ${{ inputs.data }}
         BOOTSTRAP: ${{ inputs.bootstrap }}
         DRIVE_FLAGS: ${{ inputs.drive-flags }}
+        WAIVE: ${{ inputs.waive }}
         AGAINST: ${{ inputs.against }}
     - id: judge
       shell: bash

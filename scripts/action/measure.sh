@@ -21,6 +21,7 @@ elif [[ $BOOTSTRAP ]]; then
 else
     command=(run --data "$DATA" "$WORKLOAD")
 fi
+[[ -z $WAIVE ]] || command+=("--waive=$WAIVE")
 
 status=0
 ackmark "${command[@]}" "${overrides[@]}" --out "$WORK/out/results" \

@@ -526,6 +526,14 @@ fn isr_cost(factor: f64) -> [(String, Value); 2] {
 }
 
 #[test]
+fn the_waivers_reach_the_run() {
+    let repository = Repository::new();
+    let files = [stored("ci", &scaled(1.0, 0.002))];
+    repository.replay_files(&files, &[("waive", "steady,messageSize")]).ends(0, "not-compared");
+    assert!(repository.sh("cat ../arguments").contains(" --waive=steady,messageSize "));
+}
+
+#[test]
 fn the_flags_for_drive_reach_it_and_need_a_running_cluster() {
     let repository = Repository::new();
     let files = [stored("ci", &scaled(1.0, 0.002))];

@@ -37,12 +37,16 @@ pub(crate) struct Limits {
 
 pub(crate) fn plan(
     target: &Target<'_>,
-    workload: Workload,
+    mut workload: Workload,
     limits: Limits,
 ) -> Result<Plan, DriveError> {
     let found = target.found;
     if let Some((_, error)) = found.unreachable.first() {
         return Err(DriveError::Failed(with_sources(error)));
+    }
+    // The result states the min ISR that the topic inherits.
+    if let Some(default) = found.defaults.min_isr.filter(|_| workload.cluster.inherits_min_isr) {
+        workload.cluster.min_isr = workload.cluster.replication_factor.min(default as usize);
     }
     // No record may expire while the workload can still read it, for example as a backlog.
     let length = ExpectedDuration::of([&workload], false).time();

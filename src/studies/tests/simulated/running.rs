@@ -95,7 +95,7 @@ pub(super) struct Given {
 
 pub(super) struct Running {
     pub(super) conditions: Conditions,
-    found: Inspection,
+    pub(super) found: Inspection,
     now_s: Cell<f64>,
     /// The time before which the controller mutation quota admits no request.
     mutable_at_s: Cell<f64>,

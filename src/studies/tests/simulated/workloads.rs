@@ -117,3 +117,15 @@ fn a_workload_that_exceeds_max_write_is_refused_with_the_value_that_it_needs() {
     assert_eq!((needed, cluster.writes.borrow().len()), (Some(73_000_000), 0));
     assert_eq!(with(needed).unwrap(), None);
 }
+
+#[test]
+fn a_workload_states_the_min_isr_that_its_topic_inherits() {
+    let mut cluster = Running::new(HEALTHY);
+    cluster.found.defaults.min_isr = Some(3);
+    for (inherits, expected) in [(true, 3), (false, 2)] {
+        let mut load = paced(1e6, 10, 1, 1);
+        load.cluster.inherits_min_isr = inherits;
+        let plan = workload::plan(&target(&cluster, false), load, IN_USE).unwrap();
+        assert_eq!(plan.workload.cluster.min_isr, expected);
+    }
+}
