@@ -27,6 +27,7 @@ use super::{cell, differences};
 
 /// The system under test.
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a run has only one")]
 pub enum Subject {
     /// Clusters that the run starts itself, one for each block (a group of cells with the same
     /// cluster settings).
