@@ -35,8 +35,6 @@ pub fn save_result(result: &RunResult, out: impl AsRef<Path>) -> Result<PathBuf,
 /// Compares two results as `ackmark compare` does: the ratio of each percentile of each cell, with
 /// its 95 % confidence interval and a verdict. Changes within 3 % count as no change.
 ///
-/// [`compare::report::compare`](crate::analysis::compare::report::compare) takes other thresholds.
-///
 /// # Errors
 /// If the results differ in a way that `allow` does not list, such as the machine or the workload,
 /// or if a histogram is damaged.

@@ -2,7 +2,7 @@
 //! does no I/O.
 //!
 //! Reading order: [`comparable`] (differences that prevent a comparison), [`blocks`] (a cell's
-//! samples by repeat), [`interval`] (a ratio's confidence interval), [`verdict`], [`row`] (one
+//! samples by repeat), [`verdict`], [`row`] (one
 //! cell), [`report`] (two results, or interleaved rounds), [`within`] (cells of one run that should
 //! not differ), [`systems`] (two systems in one run), [`replication`] (remote WAL against
 //! fetching), [`gate`] (the regression gate), [`text`] (formatting).

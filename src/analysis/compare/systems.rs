@@ -1,6 +1,6 @@
 //! Compares ackmark with Apache Kafka within one run, between cells that differ only in the system.
 //!
-//! Blocks alternate between the systems, so a repeat is a pair of blocks (see [`interval`]).
+//! Blocks alternate between the systems, so a repeat is a pair of blocks.
 
 use serde_json::Value;
 

@@ -2,8 +2,7 @@
 //! and `legacy` cells of one run.
 //!
 //! "Not significant" says nothing about a small sample, but a bound does. The repeats are
-//! interleaved, so each is a pair of blocks, and the ratio's confidence interval (see [`interval`])
-//! is the bound.
+//! interleaved, so each is a pair of blocks, and the ratio's confidence interval is the bound.
 
 use crate::analysis::report::claims::is_informative;
 use crate::analysis::report::document::{self, Table, UNLIMITED};

@@ -54,7 +54,7 @@ pub(crate) struct Stretch {
     pub(crate) is_drift: bool,
 }
 
-/// The steps and stretches that [`analyse`] finds in a series.
+/// The steps and stretches that were found in a series.
 #[derive(Debug, Default)]
 pub(crate) struct Analysis {
     /// The steps, each with the earliest and the latest plausible [`Change::at`].

@@ -1,5 +1,5 @@
 //! DescribeTopicPartitions (KIP-966): topics with their ELR and last known ELR, in pages that
-//! [`crate::kafka::protocol::metadata::Page`] selects.
+//! a [`PageRequest`] selects.
 
 use kafka_protocol::messages::describe_topic_partitions_request::Cursor as RequestCursor;
 use kafka_protocol::messages::describe_topic_partitions_response::{

@@ -9,7 +9,7 @@
 //!
 //! Reading order: `options`, `world`, `agenda`, `cluster`, `broker`, `controller`, `io`, `log`,
 //! `disk`, `faults`, `operator`, `clients`, `witness`, `history`, `invariants`, `message_checks`.
-//! [`lone`] runs a single broker for fuzzing.
+//! The module `lone` runs a single broker for fuzzing.
 //!
 //! Everything in a run follows from its seed and its [`Profile`]: the same two give the same trace,
 //! byte for byte.

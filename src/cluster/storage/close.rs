@@ -56,7 +56,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Does the blocking part of [`PartitionLog::close`]: finishes background tasks, syncs the log,
+    /// Does the blocking part of closing the log: finishes background tasks, syncs the log,
     /// and writes its clean shutdown marker.
     fn settle(&mut self) -> Result<Vec<StoredFile>, StorageError> {
         if !self.has_files() {
@@ -127,7 +127,7 @@ impl PartitionLog {
     }
 }
 
-/// Runs [`PartitionLog::close`] for each of `logs`, and returns the results in the same order.
+/// Closes each of `logs`, and returns the results in the same order.
 ///
 /// Several logs are closed in parallel, because each waits for a series of syncs, and file systems
 /// combine the syncs of several threads.

@@ -52,12 +52,12 @@ pub enum Compression {
     Zstd,
 }
 
-/// The header of a batch, as found. Only its size has been checked: see [`validate_produced`].
+/// The header of a batch, as found. Only its size has been checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchHeader {
     /// Offset of the first record.
     pub base_offset: Offset,
-    /// The batch's size in bytes, including the header. It is at least [`HEADER_BYTES`], and at
+    /// The batch's size in bytes, including the header. It is at least 61, and at
     /// most the length of the buffer it was parsed from.
     pub size_bytes: usize,
     /// The epoch of the leader that appended the batch.

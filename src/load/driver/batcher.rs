@@ -56,7 +56,7 @@ impl Batcher {
         self.drain(partition, load, sequence, now)
     }
 
-    /// Works like [`Batcher::next`], but also takes a batch that is still lingering.
+    /// Encodes the next batch of `partition`, even if that batch is still lingering.
     pub(super) fn drain(
         &mut self,
         partition: PartitionId,

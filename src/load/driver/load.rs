@@ -101,8 +101,8 @@ impl PartitionLoad {
         PartitionLoad::with_slots(mode, batching, share, seed, end_ns, None)
     }
 
-    /// Works like [`PartitionLoad::new`], but sends the records that a partitioner assigned to the
-    /// partition in `slots`.
+    /// Creates the load of the partition that `share` names, which lasts for `end_ns` nanoseconds.
+    /// With `slots`, it sends the records that a partitioner assigned to the partition.
     pub(super) fn with_slots(
         mode: LoadMode,
         batching: Batching,
@@ -163,8 +163,8 @@ impl PartitionLoad {
         }
     }
 
-    /// Works like [`PartitionLoad::take_batch`], except that it passes each record's key to `put`,
-    /// and takes the next batch even if that is still open.
+    /// Takes the next batch, even if that is still open, and passes each record with its key to
+    /// `put`.
     pub(super) fn take_keyed_batch(
         &mut self,
         now_ns: u64,

@@ -60,7 +60,7 @@ pub(super) struct Shared {
 
 impl Shared {
     /// Returns the length of the warm-up: that of `spec`, or longer if it was extended through
-    /// [`Options::warmup_ns`].
+    /// `warmup_ns` of the cell's controls.
     pub(super) fn warmup(&self, spec: &CellSpec) -> Duration {
         spec.warmup.max(Duration::from_nanos(self.warmup_ns.load(Ordering::Relaxed)))
     }

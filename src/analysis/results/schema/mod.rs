@@ -56,6 +56,7 @@ pub const INTERRUPTED: &str = "interrupted";
 #[derive(Clone, Debug, PartialEq, JsonSchema)]
 pub struct RunResult {
     /// The version of the result's schema; see [`SCHEMA_VERSION`].
+    #[allow(rustdoc::private_intra_doc_links, reason = "the published schema has this text")]
     pub schema_version: u32,
     /// The program that wrote the result.
     pub tool: Tool,

@@ -16,7 +16,7 @@ pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>>
     listeners(ip, count)?.into_iter().map(release_port).collect()
 }
 
-/// Finds free addresses like [`free_addresses`], and leaves their ports in `TIME_WAIT`. For a
+/// Finds free addresses, and leaves their ports in `TIME_WAIT`. For a
 /// minute the kernel then assigns them to no other process, such as a concurrent run. Binding them
 /// requires `SO_REUSEADDR`.
 pub(crate) fn reserve_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {

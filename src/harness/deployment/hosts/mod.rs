@@ -276,7 +276,8 @@ impl Hosts {
         login.launch(name, &command, file, log)
     }
 
-    /// Copies the ISR event logs like [`Hosts::collect`], but leaves the data on the hosts.
+    /// Copies the ISR event logs of a stopped cluster's brokers into the local folder `cluster`.
+    /// Returns a message for each failure.
     pub(crate) fn fetch_events(&self, cluster: &Path, brokers: usize) -> Vec<String> {
         let fetch = |id: BrokerId| -> Result<(), HostError> {
             let (machine, folder) = self.place_of(id);

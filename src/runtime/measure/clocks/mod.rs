@@ -115,7 +115,8 @@ impl Clocks {
     }
 
     /// Converts the brokers' timestamps of a produce request to this host's clock like
-    /// [`Clocks::told`], given the local times at which the request was `sent` and `acked`.
+    /// Converts a broker's `stamps` to the clock `own`, given the local times at which the request
+    /// was `sent` and `acked`.
     ///
     /// Where a clock offset would put an effect before its cause, all timestamps of that host move
     /// by the least amount that restores the order. Intervals between timestamps of one clock keep

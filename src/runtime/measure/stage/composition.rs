@@ -5,7 +5,7 @@
 //! by total latency, and each bucket keeps the sum of each stage over its records. The stages'
 //! means over a band of latencies then do add up.
 //!
-//! [`Composition::record`] is on the hot path and does not allocate.
+//! [`Composition::record_lingered`] is on the hot path and does not allocate.
 
 use super::{Gaps, Stage};
 
@@ -67,7 +67,7 @@ impl Composition {
         self.record_lingered(gaps, lags, u64::MAX);
     }
 
-    /// Counts a batch like [`Composition::record`]. `late_ns` is the time from when the batch was
+    /// Counts the records of a batch. `late_ns` is the time from when the batch was
     /// closed until it was sent. The part of each record's wait to be sent that exceeds it counts
     /// as [`Stage::Linger`].
     pub(super) fn record_lingered(
