@@ -3,7 +3,7 @@
 //! flatter the throughput.
 //!
 //! A log always keeps its last `retention.bytes`. A partition therefore takes a new batch only if
-//! that batch ends within so many bytes of the slowest consumer.
+//! that batch ends within `retention.bytes` of the slowest consumer.
 //!
 //! Hot path: a few atomic operations per batch. The consumers' positions are read only when a
 //! partition has used up the room that they last gave it.
