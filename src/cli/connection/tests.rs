@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Parser;
 use kafka_protocol::messages::SaslAuthenticateResponse;
 use rustls::pki_types::PrivateKeyDer;
-use rustls::{ProtocolVersion, ServerConfig, ServerConnection};
+use rustls::{ProtocolVersion, ServerConfig, ServerConnection, SupportedCipherSuite};
 
 use super::*;
 use crate::config::client_files::Properties;
@@ -154,9 +154,9 @@ fn a_file_for_librdkafka_may_have_escapes_and_continued_lines() {
     }
 }
 
-/// Returns the version of TLS that a client with these `properties` agrees on with a server that
-/// has both, or the refusal of the properties.
-fn agreed_version(properties: &str) -> Result<ProtocolVersion, String> {
+/// Returns the cipher suite that a client with these `properties` agrees on with a server that has
+/// all of them, or the refusal of the properties.
+fn agreed_suite(properties: &str) -> Result<SupportedCipherSuite, String> {
     let made = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
     let authority = made.cert.pem().replace('\n', "\\n");
     let text = format!("security.protocol=SSL\nssl.ca.pem={authority}\n{properties}");
@@ -175,7 +175,38 @@ fn agreed_version(properties: &str) -> Result<ProtocolVersion, String> {
     client.write_tls(&mut hello).unwrap();
     server.read_tls(&mut &hello[..]).unwrap();
     server.process_new_packets().unwrap();
-    Ok(server.protocol_version().unwrap())
+    Ok(server.negotiated_cipher_suite().unwrap())
+}
+
+fn agreed_version(properties: &str) -> Result<ProtocolVersion, String> {
+    agreed_suite(properties).map(|suite| suite.version().version)
+}
+
+#[test]
+fn only_the_listed_cipher_suites_are_offered_in_javas_or_openssls_notation() {
+    let agreed = |lines: &str| agreed_suite(&format!("ssl.cipher.suites={lines}"));
+    let chacha = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256";
+    for (lines, expected) in [
+        ("", "TLS13_AES_256_GCM_SHA384"),
+        ("TLS_AES_128_CCM_SHA256, TLS_AES_128_GCM_SHA256", "TLS13_AES_128_GCM_SHA256"),
+        (chacha, chacha),
+        ("AES128-SHA:ECDHE-ECDSA-CHACHA20-POLY1305", "TLS13_AES_256_GCM_SHA384"),
+        ("AES128-SHA:ECDHE-ECDSA-CHACHA20-POLY1305\nssl.protocol=TLSv1.2", chacha),
+        (
+            "ECDHE-ECDSA-AES128-GCM-SHA256\nssl.protocol=TLSv1.2",
+            "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
+        ),
+    ] {
+        assert_eq!(agreed(lines).unwrap().suite().as_str(), Some(expected), "{lines}");
+    }
+    for (lines, words) in [
+        ("TLS_RSA_WITH_AES_128_CBC_SHA", ":3: ssl.cipher.suites: must list a suite"),
+        ("TLS_AES_128_GCM_SHA256\nssl.protocol=TLSv1.2", "versions of TLS: TLS_ECDHE_"),
+        ("HIGH:!aNULL", "list the suites by name"),
+    ] {
+        let error = agreed(lines).unwrap_err();
+        assert!(error.contains(words), "{error}");
+    }
 }
 
 #[test]

@@ -24,6 +24,11 @@ static SECRET_PAIR: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&pair).expect("a valid pattern")
 });
 
+/// Matches a value that has a login before a host, as `https://user:password@host` does, from its
+/// equals sign to the next comma.
+static VALUE_WITH_LOGIN: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"=[^,=]*:[^,\s]*@[^,]*").expect("a valid pattern"));
+
 /// Returns whether `value` is a single number, name, path or URL. Anything else may include another
 /// setting, or a login within a URL.
 pub(crate) fn is_word(value: &str) -> bool {
@@ -45,8 +50,8 @@ pub(crate) fn is_setting(key: &str, rest: &str) -> bool {
         && !value.trim_matches([' ', '"', '\'', ';', '\\']).is_empty()
 }
 
-/// Hides the values of those `name=value` pairs whose names suggest a secret. This is for pairs
-/// that no key table describes.
+/// Hides the values of those `name=value` pairs whose names suggest a secret, and those that
+/// hold a login. This is for pairs that no key table describes.
 pub(crate) fn masked(pairs: &str) -> String {
     let mask = |pair: &Captures<'_>| {
         // A number or boolean under a key such as `token.lifetime.ms` concerns a secret but is
@@ -61,7 +66,8 @@ pub(crate) fn masked(pairs: &str) -> String {
             format!("{}{HIDDEN}", &pair["key"])
         }
     };
-    SECRET_PAIR.replace_all(pairs, mask).into_owned()
+    let pairs = SECRET_PAIR.replace_all(pairs, mask);
+    VALUE_WITH_LOGIN.replace_all(&pairs, format!("={HIDDEN}")).into_owned()
 }
 
 /// Returns the TOML `text` of a valid workload with the secrets in `cluster.kafka_properties`
@@ -105,6 +111,16 @@ mod tests {
             masked("a.password.retries=x,b.key.password=12"),
             "a.password.retries=(hidden),b.key.password=(hidden)"
         );
+    }
+
+    #[test]
+    fn a_value_with_a_login_is_masked_and_a_plain_address_is_not() {
+        for value in ["https://me:pw@h/x", "s3://t0ken@h", "me:p/w=@x@h:1", "a:b://me:pw@h?c=d"] {
+            let pairs = format!("kafka_properties=a=1,b.url={value},c=2");
+            assert_eq!(masked(&pairs), "kafka_properties=a=1,b.url=(hidden),c=2");
+        }
+        let plain = "a.url=https://h:1/x,b=ops@example.com,c.voters=1@h:9093";
+        assert_eq!(masked(plain), plain);
     }
 
     #[test]

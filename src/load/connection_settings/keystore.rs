@@ -140,7 +140,7 @@ mod tests {
 
     use super::*;
     use crate::load::connection_settings::ec_key;
-    use crate::runtime::engine::tls::Tls;
+    use crate::runtime::engine::tls::{Tls, cipher_suites};
 
     fn open(bytes: &[u8], password: &str) -> Result<Keystore, String> {
         let password = Some(password.to_owned());
@@ -158,7 +158,7 @@ mod tests {
             rustls::RootCertStore::empty(),
             Some((store.certificates, key)),
             true,
-            rustls::ALL_VERSIONS,
+            cipher_suites(),
         )
         .unwrap();
     }

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use rustls::version::{TLS12, TLS13};
 use rustls::{RootCertStore, SupportedProtocolVersion};
 
-use super::ec_key;
 use super::keystore::{Keystore, Passwords};
+use super::{cipher_suites, ec_key};
 use crate::config::client_files::{Properties, Setting};
 use crate::config::files;
-use crate::runtime::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
+use crate::runtime::engine::tls::{self, ALGORITHM_HINT, Identity, Tls, Trust};
 
 // Each list has the Java client's keys first, then librdkafka's. A key that ends in `location`
 // names a file, and the others hold PEM text.
@@ -65,6 +65,11 @@ impl TlsOptions {
             ));
         }
         let versions = versions(file)?;
+        let mut suites = tls::cipher_suites();
+        suites.retain(|suite| versions.contains(&suite.version()));
+        if let Some(list) = take_set(file, "ssl.cipher.suites") {
+            suites = cipher_suites::allowed(&list, &suites)?;
+        }
         let authorities = self.authorities(file)?;
         let (origin, identity) = self.identity(file)?.unzip();
         let origin = origin.as_deref().unwrap_or("--tls");
@@ -72,7 +77,7 @@ impl TlsOptions {
             identity.map(|(chain, key)| ec_key::completed(key, &chain[0]).map(|key| (chain, key)));
         let tls = identity
             .transpose()
-            .and_then(|identity| Tls::new(authorities, identity, verifies_names, &versions));
+            .and_then(|identity| Tls::new(authorities, identity, verifies_names, suites));
         tls.map(Some).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 format!("{origin}: the private key does not belong to the first certificate")

@@ -198,7 +198,7 @@ mod tests {
     use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
     use super::*;
-    use crate::runtime::engine::tls::Trust;
+    use crate::runtime::engine::tls::{Trust, cipher_suites};
     use crate::runtime::measure::threads;
 
     const GRANTED: &str =
@@ -256,7 +256,7 @@ mod tests {
             [(&own, &own, true), (&own, &other, false), (&other, &other, false)]
         {
             let trust = Trust::configured(vec![trusted.cert.der().clone()]).unwrap();
-            let tls = Tls::new(trust, None, true, rustls::ALL_VERSIONS).unwrap();
+            let tls = Tls::new(trust, None, true, cipher_suites()).unwrap();
             let key = PrivateKeyDer::Pkcs8(served.signing_key.serialize_der().into());
             let config =
                 ServerConfig::builder_with_provider(tls.config().crypto_provider().clone())

@@ -14,12 +14,12 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ClientConnection, InconsistentKeys,
-    RootCertStore, SupportedProtocolVersion,
+    RootCertStore, SupportedCipherSuite,
 };
 
 pub(crate) use self::verifier::Trust;
@@ -43,6 +43,16 @@ pub(crate) const ALGORITHM_HINT: &str = "; supported are RSA from 2048 bits, ECD
 /// A client's certificate chain, leaf first, and its private key.
 pub(crate) type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
+/// Returns every cipher suite that a client can offer, each of which belongs to one version of TLS.
+pub(crate) fn cipher_suites() -> Vec<SupportedCipherSuite> {
+    provider().cipher_suites
+}
+
+#[expect(deprecated, reason = "providers with more algorithms take much longer to build")]
+fn provider() -> CryptoProvider {
+    ring::default_provider()
+}
+
 /// A client's TLS settings: the trusted authorities and the names expected in certificates. Clones
 /// share the map from addresses to names.
 #[derive(Clone, Debug)]
@@ -62,24 +72,23 @@ impl Tls {
     /// # Errors
     /// Fails if rustls was built without a usable TLS version.
     pub fn trusting(authorities: RootCertStore) -> Result<Tls, rustls::Error> {
-        Tls::new(authorities, None, true, rustls::ALL_VERSIONS)
+        Tls::new(authorities, None, true, cipher_suites())
     }
 
     /// Creates settings like [`Tls::trusting`], which also present `identity` to peers that ask for
-    /// a client certificate, and offer only the TLS `versions`.
+    /// a client certificate, and offer only `cipher_suites` and their versions of TLS.
     pub(crate) fn new(
         trust: impl Into<Trust>,
         identity: Option<Identity>,
         verifies_names: bool,
-        versions: &[&'static SupportedProtocolVersion],
+        cipher_suites: Vec<SupportedCipherSuite>,
     ) -> Result<Tls, rustls::Error> {
-        #[expect(deprecated, reason = "providers with more algorithms take much longer to build")]
-        let provider = ring::default_provider();
+        let provider = CryptoProvider { cipher_suites, ..provider() };
         let keys = provider.key_provider;
         let algorithms = provider.signature_verification_algorithms;
         let verifier = Verifier { trust: trust.into(), verifies_names, algorithms };
         let builder = ClientConfig::builder_with_provider(Arc::new(provider))
-            .with_protocol_versions(versions)?
+            .with_safe_default_protocol_versions()?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier));
         let config = match identity {
@@ -255,7 +264,8 @@ fn hint(error: &rustls::Error) -> &'static str {
         rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => {
             "; the broker may require a client certificate (--tls-cert), or have a key of an \
              unsupported type such as P-521, Ed448 or DSA: use an RSA, P-256, P-384 or Ed25519 key, \
-             or connect through a TLS proxy such as stunnel"
+             or connect through a TLS proxy such as stunnel. The broker must also have a suite \
+             that ssl.cipher.suites allows"
         }
         _ => "",
     }

@@ -83,7 +83,7 @@ impl Pki {
 
     fn tls(&self, trusted: &str, verifies_names: bool) -> Tls {
         let trust = Trust::configured(self.certificates(trusted)).unwrap();
-        Tls::new(trust, None, verifies_names, rustls::ALL_VERSIONS).unwrap()
+        Tls::new(trust, None, verifies_names, cipher_suites()).unwrap()
     }
 
     fn refusal(&self, chain: &str, trusted: &str, host: &str) -> String {
