@@ -102,6 +102,7 @@ runs:
         BRANCH: ${{ inputs.history-branch }}
         AGAINST: ${{ inputs.against }}
         DATA: ${{ inputs.data }}
+        WAIVE: ${{ inputs.waive }}
         ACCEPT: ${{ inputs.accept }}
         GATE_FLAGS: ${{ inputs.gate-flags }}
         ALLOW: ${{ inputs.allow }}

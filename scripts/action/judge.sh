@@ -27,6 +27,7 @@ run_gate() {
         read_gate_flags
         mapfile -t overrides < <(sed -nE 's/^\s*(\S)/--set=\1/p' <<< "$SET")
         flags=("$(workload_argument "$1")" "${overrides[@]}" "${flags[@]}")
+        [[ -z $WAIVE ]] || flags+=("--waive=$WAIVE")
         ackmark gate "${flags[@]}" --against "$AGAINST" --data "$DATA" --out "$WORK/out"
     else
         gate_against_history "${results[$1]}" "${#results[@]}"

@@ -478,7 +478,7 @@ fn each_workload_of_a_set_is_compared_with_the_other_build() {
     repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");
     // This regression gate lists its workloads with their overrides, and fails the last of the set.
     let body = r#"[ "$1" = gate ] || exec ../stand-in "$@"
-        echo "$2 $3" >> ../compared
+        echo "$2 $3 $4" >> ../compared
         [ "${2%distance}" = "$2" ]"#;
     script(&repository.path("builds"), body);
     let inputs = [
@@ -486,9 +486,10 @@ fn each_workload_of_a_set_is_compared_with_the_other_build() {
         ("workload", "isr-events"),
         ("against", "other"),
         ("set", "\n repeats=2\n"),
+        ("waive", "steady"),
     ];
     repository.run("pull_request", &inputs).ends(1, "regression");
-    let expected = EVENTS.map(|name| format!("{name} --set=repeats=2")).join("\n");
+    let expected = EVENTS.map(|name| format!("{name} --set=repeats=2 --waive=steady")).join("\n");
     assert_eq!(repository.sh("cat ../compared"), expected);
 }
 

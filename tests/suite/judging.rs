@@ -1,6 +1,7 @@
 //! `compare`, `gate` and `trend` as a user or a CI job meets them: output, exit status, files.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -348,6 +349,32 @@ fn two_programs_run_in_turns_and_an_injected_slowdown_is_marked() {
         assert_eq!(is_marked, is_new, "{:?}", result.warnings);
     }
     assert_eq!(fs::read_dir(&data).expect("ours").count(), 0, "no data is left");
+}
+
+#[test]
+fn waivers_reach_the_runs_of_each_program_that_has_the_flag() {
+    // The earlier release refuses the flag as any unknown one.
+    for refused in ["--waive", "--no-such-flag"] {
+        let files = Files::new();
+        let [data, out, program] = ["data", "out", "program"].map(|name| files.path(name));
+        fs::create_dir(&data).expect("writable");
+        let own = env!("CARGO_BIN_EXE_ackmark");
+        let script =
+            format!("#!/bin/sh\ncase $* in *{refused}*) exit 2; esac\nexec {own} \"$@\"\n");
+        fs::write(&program, script).expect("writable");
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("ours");
+        let flags = "gate --rounds=2 --waive=steady --set=repeats=1 --set=duration=300ms \
+                     --max-regression=1000% --max-tail-regression=1000% --allow=debug-build";
+        let places = ["--against", &program, "--data", &data, "--out", &out];
+        status(&flags.split(' ').chain(places).collect::<Vec<_>>(), 0);
+        let results = results_below(Path::new(&out));
+        assert_eq!(results.len(), 4, "{results:?}");
+        for path in results {
+            let result = json!(folder::load(&path).expect("a result"));
+            let has_flag = refused != "--waive" || path.to_string_lossy().contains("-new/");
+            assert_eq!(result["differences"]["waivers"] == json!(["steady"]), has_flag, "{path:?}");
+        }
+    }
 }
 
 #[test]

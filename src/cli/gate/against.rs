@@ -91,7 +91,15 @@ impl WorkloadFile {
     }
 }
 
-/// One of the two executables: the baseline from `--against`, or this one.
+/// One of the two executables.
+struct Program<'a> {
+    path: &'a Path,
+    side: Side,
+    /// The `--waive` flag for its runs, if the user gave one and the executable has that flag.
+    waive_flag: Option<String>,
+}
+
+/// Tells the baseline executable, from `--against`, from this one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Side {
     Base,
@@ -123,19 +131,22 @@ impl Arguments {
         let mut session = Session { folder: self.folder()?, rounds: Vec::new() };
         let workload = self.workload(workload, &session.folder)?;
         let own = run::executable()?;
+        let mut base = Program { path: program, side: Side::Base, waive_flag: self.waive_flag() };
+        base.waive_flag.take_if(|flag| !accepts(program, flag));
+        let new = Program { path: &own, side: Side::New, waive_flag: self.waive_flag() };
         for round in 0..self.rounds {
             say(&format!("round {} of {}", round + 1, self.rounds));
             // Alternate the order (A B, B A, A B, …), so that any effect of running first applies
             // to both sides equally.
             let order = match round % 2 {
-                0 => [Side::Base, Side::New],
-                _ => [Side::New, Side::Base],
+                0 => [&base, &new],
+                _ => [&new, &base],
             };
             let mut results = Vec::with_capacity(2);
-            for side in order {
-                let program = if side == Side::Base { program } else { &own };
+            for program in order {
+                let side = program.side;
                 let place = session.folder.join(format!("round-{:02}-{}", round + 1, side.name()));
-                let result = self.run_once(program, side, &workload.path, &place, stop)?;
+                let result = self.run_once(program, &workload.path, &place, stop)?;
                 let Some(result) = result else { return Ok(session) };
                 results.push((side, result));
             }
@@ -152,6 +163,11 @@ impl Arguments {
         self.data = directories::for_data("--data", &self.data)?;
         self.out = directories::for_results(&self.out)?;
         Ok(())
+    }
+
+    fn waive_flag(&self) -> Option<String> {
+        let names = &self.waive.names;
+        (!names.is_empty()).then(|| format!("--waive={}", names.join(",")))
     }
 
     fn folder(&self) -> Result<PathBuf, Failure> {
@@ -184,17 +200,17 @@ impl Arguments {
     /// `None` if `stop` was set.
     fn run_once(
         &self,
-        program: &Path,
-        side: Side,
+        program: &Program<'_>,
         workload: &Path,
         place: &Path,
         stop: &AtomicBool,
     ) -> Result<Option<RunResult>, Failure> {
+        let Program { path: program, side, ref waive_flag } = *program;
         fs::create_dir(place).map_err(unusable("create", place))?;
         let words = place.join("stderr.txt");
         let stderr = File::create(&words).map_err(unusable("create", &words))?;
         let mut command = Command::new(program);
-        command.arg("run").arg(workload);
+        command.arg("run").arg(workload).args(waive_flag);
         command.args([OsStr::new("--data"), self.data.as_os_str()]);
         command.args([OsStr::new("--out"), place.as_os_str()]);
         if self.quick {
@@ -238,6 +254,13 @@ impl Session {
         say(&format!("stored in {}", self.folder.display()));
         Ok(())
     }
+}
+
+/// Returns whether the command `run` of `program` has `flag`. A release without `--waive` fails no
+/// run for a difference, and so needs no waiver.
+fn accepts(program: &Path, flag: &str) -> bool {
+    let help = Command::new(program).args(["run", flag, "--help"]).stdin(Stdio::null()).output();
+    help.is_ok_and(|help| help.status.success())
 }
 
 fn wait(mut child: Child, stop: &AtomicBool) -> std::io::Result<ExitStatus> {
