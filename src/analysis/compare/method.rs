@@ -59,6 +59,11 @@ fn measured_by(cell: &Cell) -> Vec<Mark> {
         .collect()
 }
 
+/// Returns whether the producers' settings were read by the rules of their application or library.
+pub(crate) fn is_of_application(method: &Method) -> bool {
+    method.marks.contains(&Mark::Application)
+}
+
 /// Returns whether the producers lingered per broker, as Kafka's client does. Only cells that
 /// `linger_scope` affects record it, and releases without that key lingered per partition.
 fn batches_as_kafka(cell: &Cell) -> bool {

@@ -19,6 +19,8 @@ pub(super) struct Matcher<'a> {
     pub(super) earlier: Vec<&'a Entry>,
     hosts: BTreeMap<&'a str, &'a str>,
     allow: &'a [Kind],
+    /// Whether the new run may continue the runs of a release that read its files differently.
+    keeps_upgraded_settings: bool,
 }
 
 impl<'a> Matcher<'a> {
@@ -26,8 +28,15 @@ impl<'a> Matcher<'a> {
     /// `allow` do not prevent a match.
     pub(super) fn new(history: &'a [Entry], run: &'a Entry, allow: &'a [Kind]) -> Matcher<'a> {
         let hosts = environment::hosts(&history.iter().chain([run]).collect::<Vec<_>>());
-        let earlier = history.iter().filter(|earlier| !earlier.is_rerun()).collect();
-        Matcher { run, earlier, hosts, allow }
+        let earlier: Vec<_> = history.iter().filter(|earlier| !earlier.is_rerun()).collect();
+        let keeps_upgraded_settings = run.keeps_upgraded_settings(&earlier);
+        Matcher { run, earlier, hosts, allow, keeps_upgraded_settings }
+    }
+
+    /// Returns whether the new run is the unchanged job of `earlier`, whose release derived other
+    /// settings from the same files.
+    pub(super) fn continues(&self, earlier: &Entry) -> bool {
+        self.keeps_upgraded_settings && self.run.continues(earlier)
     }
 
     pub(super) fn allows(&self, kind: Kind) -> bool {
@@ -107,7 +116,7 @@ impl<'a> Matcher<'a> {
     }
 
     fn has_same_settings(&self, earlier: &Entry, one: &EntryCell, other: &EntryCell) -> bool {
-        one.settings == other.settings || self.allows(Kind::Workload) || self.run.continues(earlier)
+        one.settings == other.settings || self.allows(Kind::Workload) || self.continues(earlier)
     }
 }
 

@@ -124,7 +124,24 @@ fn is_expected(matcher: &Matcher<'_>, earlier: &Entry) -> bool {
     let run = matcher.run;
     let has_same_cluster = matcher.allows(Kind::Environment)
         || is_same_cluster(earlier.cluster.as_ref(), run.cluster.as_ref());
-    has_same_cluster && (matcher.shares_cell(earlier) || is_upgrade_alone(earlier, run))
+    has_same_cluster
+        && (matcher.shares_cell(earlier)
+            || is_upgrade_alone(earlier, run)
+            || has_reread_acks(matcher, earlier))
+}
+
+/// Returns whether the new run has other cells than `earlier` only because an upgrade read another
+/// `acks` from the same file. Runs with different `acks` are never compared.
+fn has_reread_acks(matcher: &Matcher<'_>, earlier: &Entry) -> bool {
+    let run = matcher.run;
+    let other_words = |cell: &EntryCell| {
+        cell.name.split(' ').filter(|word| !word.starts_with("acks=")).collect::<Vec<_>>().join(" ")
+    };
+    let is_namesake =
+        |then: &EntryCell| run.cells.iter().any(|now| other_words(now) == other_words(then));
+    run.may_have_reread_acks()
+        && matcher.continues(earlier)
+        && earlier.cells.iter().any(is_namesake)
 }
 
 /// Returns whether `run` comes from another build of ackmark than `earlier`, has a cell of the same

@@ -9,7 +9,7 @@ use super::schema::RunResult;
 /// partition.
 pub(crate) const RECORD_WINDOW: &str = "record_window";
 /// The observation that marks a cell whose producer settings were read from an application's log,
-/// or by the rules of its framework.
+/// by the rules of its framework, or by a rule of its client library that earlier releases lacked.
 pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
 /// The observation that marks a cell in which the producers for ackmark's own brokers had the Java
 /// client's defaults.
@@ -60,7 +60,7 @@ impl RunResult {
             cell.observed.push(Observation::confirmed(
                 APPLICATION_SETTINGS,
                 "the application's",
-                "they were read from its log, or by the rules of its framework",
+                "they were read from its log, or by the rules of its framework or library",
             ));
         }
     }

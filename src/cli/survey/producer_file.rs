@@ -113,6 +113,8 @@ pub(super) struct ProducerFile {
     pub(super) notes: Vec<String>,
     /// Whether the settings come from an application's log or a framework's file.
     pub(super) is_of_application: bool,
+    /// Whether earlier releases may have derived other settings from the same files.
+    pub(super) is_reread: bool,
     /// Whether the producers' own file (`--producer-config`, or else `--command-config`) sets at
     /// least one key that the load generator can apply.
     pub(super) has_own_tuning: bool,
@@ -122,6 +124,8 @@ pub(super) struct ProducerFile {
     /// The keys inherited from a `--command-config` file in Kafka's own properties format. The
     /// rules for a framework's file, such as its placeholder syntax, do not apply to them.
     plain_keys: BTreeSet<String>,
+    /// The keys whose values a flag has given.
+    overridden_keys: BTreeSet<String>,
     /// Whether the file has keys that look like a producer's, but that its framework (such as
     /// Spring Boot) does not pass to its producers.
     has_foreign_keys: bool,
@@ -163,9 +167,11 @@ impl ProducerFile {
             limits: Vec::new(),
             notes,
             is_of_application,
+            is_reread: own.is_reread || (login.is_reread && !is_log),
             has_own_tuning,
             is_log,
             plain_keys,
+            overridden_keys: BTreeSet::new(),
             has_foreign_keys: !ignored.is_empty(),
             refusal,
         }
@@ -279,9 +285,7 @@ impl ProducerFile {
                 continue;
             }
             if let Some(key) = tuned_key(&name).filter(|key| !self.is(key, &value)) {
-                let problem = format!("ackmark does not read {key} under this name");
-                let remedy = format!("if it is your producers' setting, write it as {key}");
-                self.report_difference(&name, key, &problem, &remedy);
+                self.report_misnamed(&name, key);
                 continue;
             }
             let reason = match client.key(&name).or(keys::find(&name)) {
@@ -310,6 +314,9 @@ impl ProducerFile {
                         self.has_foreign_keys = true;
                         NOT_PASSED_ON.to_owned()
                     }
+                    Some(known) if self.written(known).is_some() => {
+                        format!("the file sets {known} under its own name too")
+                    }
                     Some(known) => {
                         format!(
                             "if it is your producers' {known}, write it under that name, or {SEE_LOG}"
@@ -320,6 +327,30 @@ impl ProducerFile {
             };
             self.report_unapplied(&name, &reason);
         }
+    }
+
+    /// Reports the setting `name`, which may be meant as the producers' `key`, unless a flag has
+    /// given that key's value.
+    fn report_misnamed(&mut self, name: &str, key: &str) {
+        if self.overridden_keys.contains(key) {
+            return;
+        }
+        let (problem, remedy) = match self.written(key) {
+            Some(Setting { origin, .. }) => (
+                format!("{origin} has another value, so the file may describe two producers"),
+                "keep only the line of the producers to test".to_owned(),
+            ),
+            None => (
+                format!("ackmark does not read {key} under this name"),
+                format!("write it as {key} if it is your producers' setting, or else remove it"),
+            ),
+        };
+        self.report_difference(name, key, &problem, &format!("{remedy}{}", or_flag(key)));
+    }
+
+    /// Returns the setting `name` if a file has it, and not only its framework's default.
+    fn written(&self, name: &str) -> Option<&Setting> {
+        self.settings.get(name).filter(|setting| !setting.is_default())
     }
 
     /// Clamps the file's `batch.size` to the supported range, and reports a value above it. The
@@ -354,19 +385,22 @@ impl ProducerFile {
         chosen: &mut Option<T>,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> bool {
-        let (None, Some(setting)) = (&chosen, self.settings.get(name)) else { return false };
+        if chosen.is_some() {
+            self.overridden_keys.insert(name.to_owned());
+            return false;
+        }
+        let Some(setting) = self.settings.get(name) else { return false };
         if let Err(undecodable) = setting.text() {
             self.refusal.get_or_insert(undecodable);
             return false;
         }
         let Setting { origin, value, doubt, default_of, .. } = setting;
-        let flag = FLAGS.iter().find(|(key, _)| *key == name).map(|(_, flag)| flag);
         // These are the placeholder marks of config providers, Spring expressions, Maven and
         // template engines.
         let is_unresolved = self.has_from_application(name)
             && ["${", "#{", "@", "{{"].iter().any(|mark| value.contains(mark));
         if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
-            let advice = match (flag, self.is_log) {
+            let advice = match (flag_of(name), self.is_log) {
                 (Some(flag), true) => format!("pass {flag}"),
                 (Some(flag), false) => format!("pass {flag}, or {SEE_LOG}"),
                 (None, true) => "correct that line".to_owned(),
@@ -382,8 +416,8 @@ impl ProducerFile {
             Ok(value) => *chosen = Some(value),
             Err(allowed) => {
                 let problem = if setting.value.contains("${") { UNRESOLVED } else { &allowed };
-                let or_flag = flag.map(|flag| format!(", or pass {flag}")).unwrap_or_default();
-                self.report_difference(name, name, problem, &format!("correct it{or_flag}"));
+                let remedy = format!("correct it{}", or_flag(name));
+                self.report_difference(name, name, problem, &remedy);
             }
         }
         chosen.is_some()
@@ -426,6 +460,15 @@ impl ProducerFile {
             _ => written.to_string(),
         });
     }
+}
+
+fn flag_of(name: &str) -> Option<&'static str> {
+    FLAGS.iter().find(|(key, _)| *key == name).map(|(_, flag)| *flag)
+}
+
+/// Returns the end of a remedy that names the flag for the key `name`, if that key has one.
+fn or_flag(name: &str) -> String {
+    flag_of(name).map(|flag| format!(", or pass {flag}")).unwrap_or_default()
 }
 
 /// Returns whether the value of the key `name` may be shown. That of an unknown key or of a
@@ -585,6 +628,22 @@ pub(super) mod tests {
             (text.replace("=9", "").as_str(), None)
         );
         assert!(!affects_load("consumer.send.buffer.bytes") && !affects_load("group.id"));
+    }
+
+    #[test]
+    fn a_second_producer_is_ambiguous_unless_its_name_or_a_flag_settles_it() {
+        let (choices, file) = read("acks=all dlq.producer.acks=1", ProducerChoices::default());
+        assert_eq!((choices.acks, waivable(&file).as_str()), (Some("all"), ""));
+        let note = "f:2: dlq.producer.acks: not used: the file sets acks under its own name too";
+        assert_eq!(file.notes, [note]);
+
+        let two = "acks=all audit.producer.acks=1";
+        let refusal = read(two, ProducerChoices::default()).1.differences.admit().unwrap_err();
+        let line = "f:2: audit.producer.acks: f:1: acks has another value, so the file may describe \
+                    two producers; keep only the line of the producers to test, or pass --acks";
+        assert!(refusal.to_string().contains(line), "{refusal}");
+        let flags = ProducerChoices { acks: Some("all"), ..ProducerChoices::default() };
+        assert_eq!(waivable(&read(two, flags).1), "");
     }
 
     #[test]

@@ -23,9 +23,10 @@ const COMMON_KEYS: [&str; 7] = [
     "socket.send.buffer.bytes",
 ];
 const PRODUCER_WORDS: [&str; 3] = ["kafka", "outgoing", "producer"];
-/// The words in a prefix that show that a key is not the producer's.
-/// Debezium has a second producer for its schema history.
-const OTHER_WORDS: [&str; 5] = ["admin", "consumer", "history", "incoming", "listener"];
+/// The words in a prefix that show that a key is not the producer's. Debezium has a second producer
+/// for its schema history, and many applications have one for a dead-letter queue.
+const OTHER_WORDS: [&str; 8] =
+    ["admin", "consumer", "dead.letter", "deadletter", "dlq", "history", "incoming", "listener"];
 /// The maximum length of a client's key in bytes, which bounds the search in a very long key.
 const NAME_BYTES_MAX: usize = 64;
 

@@ -117,17 +117,18 @@ pub(crate) fn count(record: &Record, need: &Need) -> Option<u32> {
 /// Marks `result` with how its producers were configured. In a history of results, a different
 /// number of producers starts a new series only if `--producers` set it.
 pub(crate) fn continue_series(record: &Record, result: &mut RunResult) {
-    if record.need.as_ref().is_some_and(|need| need.setup.producers.has_file) {
+    let Some(need) = &record.need else { return };
+    let producers = &need.setup.producers;
+    if producers.has_file || producers.are_reread {
         result.mark_producer_file();
     }
-    if record.need.as_ref().is_some_and(|need| need.setup.producers.are_of_application) {
+    if producers.are_of_application || producers.are_reread {
         result.mark_application_settings();
     }
-    if record.need.as_ref().is_some_and(|need| need.setup.producers.has_java_defaults) {
+    if producers.has_java_defaults {
         result.mark_java_defaults();
     }
-    if let Some(producers) = record.need.as_ref().map(|need| &need.setup.producers)
-        && (producers.count.is_none() || producers.is_one_per_thread)
+    if (producers.count.is_none() || producers.is_one_per_thread)
         && result.workload.load.get("producers").is_some_and(|count| *count != 0)
     {
         result.continue_series_of_threads(threads(record));
