@@ -246,6 +246,19 @@ fn a_fault_waits_for_somebody_to_have_its_role() {
 }
 
 #[test]
+fn a_fault_that_never_finds_its_node_makes_the_run_inconclusive() {
+    let kill = "[[fault]]\nkind = \"kill\"\ntarget = \"broker-3\"\nat = \"100ms\"\n";
+    let ended = run(&format!(
+        "[load]\nwarmup = \"100ms\"\nduration = \"1s\"\nrepeats = 1\n\
+         [matrix]\nrate = [\"500/s\"]\n{kill}{kill}"
+    ));
+    ended.result_with_status(5);
+    let text = ended.output.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(text.contains("INCONCLUSIVE: 1 of 2 `kill` faults were skipped"), "{text}");
+    assert!(text.contains("--waive skipped-fault"), "{text}");
+}
+
+#[test]
 fn a_quorum_outlives_its_active_controller() {
     let ended = run("controllers = 3\n\
                      [load]\nwarmup = \"100ms\"\nduration = \"12s\"\nrepeats = 1\n\

@@ -36,9 +36,8 @@ const NOT_TUNING: [&str; 8] = [
     "log.initial.",
     "log.cleaner.",
     "log.cleanup.",
-    // Connection limits come with per-address exceptions, which would not match the local cluster's
-    // addresses.
-    "max.connection",
+    // These limits concern the addresses of a deployment's clients. All local clients share one.
+    "max.connections.per.ip",
     "replica.selector.",
 ];
 const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
@@ -89,9 +88,7 @@ impl BrokerFile {
                 setting.confirm_key(&key);
             }
             let Setting { origin, value, .. } = &setting;
-            let is_plain = !value.is_empty()
-                && value.chars().all(|c| c.is_ascii_graphic() && !",\\".contains(c));
-            let can_apply = is_tuning(&key) && is_plain && !value.contains("${");
+            let can_apply = is_tuning(&key) && !value.is_empty() && !value.contains("${");
             if setting.shown_key().is_none() && can_apply {
                 file.unstored.insert(key, setting);
             } else if setting.shown_key().is_none() {
@@ -116,7 +113,9 @@ impl BrokerFile {
                         "{origin}: unknown to this Kafka's manual, so it may have no effect"
                     ));
                 }
-                if is_public && secrets::is_word(value) {
+                // The stored properties are one list, which commas separate.
+                if is_public && secrets::is_word(value) && value.is_ascii() && !value.contains(',')
+                {
                     file.tuning.insert(key, setting.value);
                 } else {
                     file.unstored.insert(key, setting);
@@ -142,7 +141,8 @@ impl BrokerFile {
         self.notes.extend(all.values().map(|Setting { origin, .. }| {
             format!("{origin}: applied to Kafka, but not stored, since it may hold a secret")
         }));
-        UnstoredProperties(all.into_iter().map(|(key, setting)| (key, setting.value)).collect())
+        let written = all.into_iter().map(|(key, setting)| (key, escaped(&setting.value)));
+        UnstoredProperties(written.collect())
     }
 
     /// Adds the file's properties to `settings`, whose own values take precedence, and its flush
@@ -255,6 +255,15 @@ impl BrokerFile {
     }
 }
 
+/// Returns `value` as a Java properties file must have it.
+fn escaped(value: &str) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    value.encode_utf16().map(escape).collect()
+}
+
 /// Returns whether a setting is safe to store even if Kafka does not document its key: a tuning key
 /// whose value is a quantity, a boolean or a codec.
 fn is_harmless(key: &str, value: &str, known: &BrokerKeys) -> bool {
@@ -290,9 +299,23 @@ mod tests {
     }
 
     #[test]
-    fn limits_on_connections_are_not_applied() {
-        let file = unchecked("max.connections.per.ip=0 max.connection.creation.rate=1");
-        assert!(file.tuning.is_empty() && file.notes[0].contains("not used"), "{:?}", file.notes);
+    fn limits_on_connections_are_applied_unless_they_concern_addresses() {
+        let file = unchecked(
+            "max.connections=90 max.connections.per.ip=0 max.connections.per.ip.overrides=a:5 \
+             max.connection.creation.rate=50",
+        );
+        let applied: Vec<_> = file.tuning.keys().collect();
+        assert_eq!(applied, ["max.connection.creation.rate", "max.connections"]);
+        let unused = "f: not used: max.connections.per.ip, max.connections.per.ip.overrides";
+        assert_eq!(file.notes, [unused]);
+    }
+
+    #[test]
+    fn a_value_with_a_comma_or_a_backslash_reaches_kafka_unchanged() {
+        let mut file = unchecked(r"log.own.list=a,b log.own.pattern=é\d");
+        let UnstoredProperties(written) = file.take_unstored(&BTreeMap::new());
+        let values: Vec<_> = written.iter().map(|(_, value)| value).collect();
+        assert_eq!(values, ["a,b", r"\u00e9\u005cd"]);
     }
 
     #[test]

@@ -171,11 +171,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let earlier =
         rates_from.as_ref().map(|path| Record::load(path).map(|record| (path.clone(), record)));
     let options = tuning.options(need, arguments.kafka.system, &arguments.waive.names)?;
-    let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
-    let hosts = hosts.map_err(|error| Failure::usage(&error))?;
-    if hosts.is_some() && !directories.is_empty() {
-        say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
-    }
+    let hosts = host_file(arguments.hosts.as_deref(), directories)?;
     let mut steps = Step::within(*budget);
     // Skip the step that emulates network latency between zones if there already is some: between
     // real hosts, or from a `zone_rtt` that applies to every measurement.
@@ -187,7 +183,7 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     options.need.iter().try_for_each(flags::admit)?;
     Ok(Request {
         directories: match options.hosts {
-            Some(_) => vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)],
+            Some(_) => vec![std::env::temp_dir()],
             None => directories.clone(),
         },
         budget: *budget,
@@ -203,6 +199,22 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         executable: run::executable()?,
         options,
     })
+}
+
+/// Reads the file of `--hosts`, if there is one. Fails if the user also named local `directories`,
+/// which would not be measured.
+pub(super) fn host_file(
+    path: Option<&Path>,
+    directories: &[PathBuf],
+) -> Result<Option<HostFile>, Failure> {
+    if let Some(directory) = directories.first().filter(|_| path.is_some()) {
+        return Err(Failure::unusable(format!(
+            "DIR {}: with --hosts, the measured disks are those under `data` in the host file; \
+             name the directory there, and leave out DIR",
+            directory.display()
+        )));
+    }
+    path.map(HostFile::from_file).transpose().map_err(|error| Failure::usage(&error))
 }
 
 pub(super) fn nothing_measured(budget: Duration, is_interrupted: bool) -> Failure {

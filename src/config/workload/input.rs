@@ -72,12 +72,21 @@ impl Input {
         let unchanged = Workload::from_text(&self.file, &self.text);
         let (mut workload, text) = match overrides {
             [] => (unchanged?, self.text),
-            _ => self.overridden(overrides, unchanged.err())?,
+            _ => self
+                .overridden(overrides, unchanged.err())
+                .or_else(|error| self.regrouped(overrides).ok_or(error))?,
         };
         if let Some(remainder) = self.remainder {
             remainder.add_to(&mut workload, overrides);
         }
         Ok((workload, text))
+    }
+
+    /// Parses an OpenMessaging workload with `overrides` and with fewer groups of partitions than it
+    /// has topics, unless `overrides` choose that number too.
+    fn regrouped(&self, overrides: &[Override]) -> Option<(Workload, String)> {
+        let with = |groups| self.overridden(&[&[groups], overrides].concat(), None).ok();
+        self.remainder.as_ref()?.fewer_groups().find_map(with)
     }
 
     /// Returns the workload and, if it is built in, the versions that earlier releases had of it,

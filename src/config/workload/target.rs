@@ -110,6 +110,15 @@ pub(super) fn role(cluster: &Cluster, name: &str) -> Result<Role, String> {
     let last = first + cluster.controllers as i32 - 1;
     let numbered = |prefix: &str| name.strip_prefix(prefix)?.parse::<i32>().ok().map(BrokerId);
     let named = NAMED_ROLES.iter().find(|(named, _)| *named == name).map(|(_, role)| *role);
+    match named {
+        Some(Role::Follower) if cluster.replication_factor == 1 => {
+            return Err("no broker is a follower; raise cluster.replication_factor".to_owned());
+        }
+        Some(Role::StandbyController) if cluster.controllers == 1 => {
+            return Err("no controller is on standby; raise cluster.controllers".to_owned());
+        }
+        _ => {}
+    }
     let broker = numbered("broker-").filter(|id| (1..=brokers as i32).contains(&id.0));
     let own = numbered("controller-").filter(|id| (first..=last).contains(&id.0));
     named.or(broker.map(Role::Broker)).or(own.map(Role::Controller)).ok_or_else(|| {

@@ -46,6 +46,24 @@ fn a_warm_up_may_outlast_the_run_to_reach_a_retention_limit() {
 }
 
 #[test]
+fn a_fault_on_a_role_that_no_node_can_have_is_refused() {
+    for (kind, target, key) in [
+        ("kill", "standby-controller", "controllers"),
+        ("pause", "follower", "replication_factor"),
+        ("cut", "leader -> follower", "replication_factor"),
+    ] {
+        let with = |count| {
+            format!(
+                "name = 'n'\ncluster = {{ min_isr = 1, {key} = {count} }}\n\
+                 [[fault]]\nkind = '{kind}'\ntarget = '{target}'\nat = '0s'"
+            )
+        };
+        assert!(refusal(&with(1)).ends_with(&format!("raise cluster.{key}")), "{target}");
+        read(&with(3)).expect("some node has the role");
+    }
+}
+
+#[test]
 fn an_unknown_key_is_named_with_the_nearest_known_one() {
     let error = refusal("name = \"n\"\n[flush]\nmessage = 5");
     assert_eq!(error, "w.toml:3:1: flush.message: no such key; did you mean flush.messages?");

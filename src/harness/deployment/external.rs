@@ -71,6 +71,8 @@ pub(crate) struct ExternalLoad {
     pub(crate) fetch_connections: usize,
     /// The end offsets of the run's topic, if it exists already.
     pub(crate) end_offsets: Option<Vec<i64>>,
+    /// The `retention.bytes` that a new topic gets from the cluster, if that is known and limited.
+    pub(crate) default_retention_bytes: Option<u64>,
     /// A number that is added to each cell's seed, so that consumers can tell this run's records
     /// from those of other runs on the same topic.
     pub(crate) seed_offset: u64,

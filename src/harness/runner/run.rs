@@ -221,7 +221,8 @@ pub(crate) fn run_on(
         result.environment.cluster = cluster;
     }
     let unsteady = differences::of_steady_state(workload, &result);
-    result.differences.extend(unsteady);
+    let missed_faults = differences::of_faults(workload, &result);
+    result.differences.extend(unsteady.into_iter().chain(missed_faults));
     if let Some(external) = external {
         let found = differences::of_result(&result, external, unbroken.is_some());
         result.differences.extend(found);

@@ -91,6 +91,8 @@ pub(crate) struct Defaults {
     pub(crate) min_isr: Option<u32>,
     pub(crate) compacts: Option<bool>,
     pub(crate) segment_bytes: Option<u64>,
+    /// The `retention.bytes` of a topic that sets none, or `None` if it is unlimited or hidden.
+    pub(crate) retention_bytes: Option<u64>,
     pub(crate) retention_check_ms: Option<u64>,
     pub(crate) delete_delay_ms: Option<u64>,
     pub(crate) deletes_topics: Option<bool>,
@@ -341,6 +343,7 @@ impl Defaults {
             limits_addresses: None,
             connections_max: count("max.connections"),
             segment_bytes: highest("segment.bytes"),
+            retention_bytes: highest("retention.bytes"),
             retention_check_ms: highest("retention.check.interval.ms"),
             delete_delay_ms: highest("segment.delete.delay.ms")
                 .max(highest("file.delete.delay.ms")),

@@ -51,12 +51,13 @@ struct Partition {
 }
 
 impl Backpressure {
-    /// Returns `None` unless `spec` runs at maximum throughput, with a consumer, and gives its topic
-    /// a `retention.bytes`.
+    /// Returns `None` unless `spec` runs at maximum throughput, with a consumer, and its topic has
+    /// a `retention.bytes` of its own or from the cluster.
     pub(super) fn new(spec: &CellSpec, controls: &Controls) -> Option<Backpressure> {
-        let (_, limit) = spec.topic_configs.iter().rfind(|(key, _)| key == RETENTION_BYTES)?;
+        let own = spec.topic_configs.iter().rfind(|(key, _)| key == RETENTION_BYTES);
         // A negative value means that nothing is deleted.
-        let retention_bytes: u64 = limit.parse().ok()?;
+        let retention_bytes =
+            own.map_or(spec.default_retention_bytes, |(_, limit)| limit.parse().ok())?;
         if spec.load != LoadMode::MaxThroughput || !spec.consume {
             return None;
         }

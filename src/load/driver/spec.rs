@@ -38,6 +38,8 @@ pub struct CellSpec {
     pub replication_factor: i16,
     /// The topic's settings, under Kafka's names.
     pub topic_configs: Vec<(String, String)>,
+    /// The `retention.bytes` that the topic has if `topic_configs` sets none, as far as it is known.
+    pub default_retention_bytes: Option<u64>,
     /// The producer's `acks` setting.
     pub acks: Acks,
     /// How load is offered.

@@ -17,8 +17,9 @@ use super::{DriveError, Question, Remote, briefing, topic};
 use crate::config::workload::{Partitioner, Workload};
 use crate::harness::deployment::external::External;
 use crate::harness::runner::cell::{self, HWM_GATE};
+use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Method;
-use crate::harness::runner::subject::TopicWishes;
+use crate::harness::runner::subject::{self, TopicWishes};
 use crate::kafka::types::{ErrorCode, Offset};
 use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
@@ -178,6 +179,7 @@ impl<'a> Target<'a> {
         let mut prepared = self.plan_verdict(question, length)?;
         if let Prepared::Planned(planned) = &mut prepared {
             let (verdict, plan) = &mut **planned;
+            subject::check_factors(&plan.workload, &plan.external).map_err(RunError::from)?;
             let mixes_records = self.terms.get() == Some(Terms::Mixed);
             let room = UnknownRoom::of(self.found, plan.given.as_ref(), mixes_records);
             let flag =

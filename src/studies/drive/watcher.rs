@@ -416,3 +416,55 @@ impl FollowedLoad {
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether `sign` stops a load. `topics` lists all topics of the cluster, unless some may
+    /// be hidden.
+    fn stops(is_workload: bool, topics: Option<&[&str]>, sign: &Sign) -> bool {
+        let others = OtherTopics::new("ackmark-", None, Duration::ZERO);
+        if let Some(names) = topics {
+            others
+                .note_complete_listing(&names.iter().copied().map(From::from).collect::<Vec<_>>());
+        }
+        let stop = Arc::new(AtomicBool::new(false));
+        let watch = Watch {
+            current: CurrentLoad::default(),
+            workload_stop: is_workload.then(|| Arc::clone(&stop)),
+            allowed_s: 0.0,
+            others: Some(Arc::new(others)),
+            is_in_use: true,
+            blind: BlindSpots::default(),
+        };
+        let shared = Shared {
+            watch,
+            access: Access::default(),
+            started: Instant::now(),
+            harm: Mutex::default(),
+            sign: OnceLock::new(),
+        };
+        shared.report(Some(sign.clone()));
+        let has_stopped = shared.sign.get().is_some();
+        assert_eq!(stop.load(Relaxed), has_stopped && is_workload);
+        has_stopped
+    }
+
+    #[test]
+    fn only_a_workload_may_build_a_backlog_and_only_on_a_cluster_without_applications() {
+        let leftover = format!("ackmark-cell-0-{}", uuid::Uuid::nil());
+        let unused = ["__consumer_offsets", leftover.as_str()];
+        let lag = Sign::FollowersBehind { broker: 1, seconds: 9.0 };
+        for backlog in [&Sign::BehindSchedule { seconds: 9.0 }, &lag] {
+            assert!(!stops(true, Some(&[]), backlog) && !stops(true, Some(&unused), backlog));
+            assert!(stops(true, Some(&["orders"]), backlog), "an application has a topic");
+            assert!(stops(true, Some(&["ackmark-orders"]), backlog), "no run created that topic");
+            assert!(stops(true, None, backlog), "a topic may be hidden");
+            assert!(stops(false, Some(&unused), backlog), "a verdict has its answer");
+        }
+        for sign in [Sign::Throttled, Sign::Silent { broker: 1 }, Sign::ShutOut { broker: 1 }] {
+            assert!(stops(true, Some(&unused), &sign), "{sign}");
+        }
+    }
+}

@@ -55,6 +55,7 @@ pub(crate) fn plan(
     let wishes = TopicWishes { expiry: Some(expiry), ..TopicWishes::default() };
     let mut external = target.probe(&workload, wishes)?;
     external.load.skips_reads = target.cluster.lacks_read;
+    external.load.default_retention_bytes = found.defaults.retention_bytes;
     subject::check_factors(&workload, &external).map_err(RunError::from)?;
 
     let paced = TopicLoad::all(&workload);

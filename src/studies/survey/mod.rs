@@ -29,6 +29,7 @@ use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::budget::{
     Budget, DELETION_COOL_DOWN, OVERRUN_MAX, VERDICT_S_MIN, WriteCap, max_write, trial_s,
 };
+use crate::studies::shared::capacity::End;
 use crate::studies::shared::disk_probes::Drive;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
@@ -40,7 +41,7 @@ use crate::studies::shared::request::{
     Request, SurveyError, SurveyRun, WRITE_BYTES_MAX, progress, write_cap,
 };
 use crate::studies::shared::schedule::{Cost, Schedule, Step};
-use crate::studies::shared::stored::Record;
+use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::summary::number;
 use crate::studies::shared::workloads::{ALL_MODES, LINGER, MODES, Site};
 use crate::studies::shared::{feasible, sizing};
@@ -48,6 +49,8 @@ use crate::studies::shared::{feasible, sizing};
 /// The allowed range of `--budget`.
 pub(crate) const BUDGETS: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(7_200);
+/// The reason why a run ended early if the survey gave way to another writer.
+const GAVE_WAY: &str = "another program needed the free space";
 /// The time for stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
 /// The approximate number of probes that check the disk's speed between the steps.
@@ -78,9 +81,20 @@ pub(crate) fn run(
     let machine = RealMachine::prepare(request)?;
     let (mut run, crowded) =
         machine.giving_way(interrupt, || run_on(&machine, request, interrupt, say))?;
+    let Survey { record, results } = &mut run.survey;
     if let Some(crowded) = crowded {
-        run.survey.record.note_ending(&crowded.to_string());
+        // The survey was stopped in the way of an interrupt, but the user sent none.
+        record.note_ending(&crowded.to_string());
+        results.iter_mut().for_each(|result| result.explain_interruption(GAVE_WAY));
+        if let Some(search) =
+            record.capacity.as_mut().filter(|search| search.ended_by == End::Interrupt)
+        {
+            search.ended_by = End::Error;
+        }
         run.error = Some(crowded);
+    } else if interrupt.load(Ordering::Relaxed) && record.capacity.is_none() {
+        let text = "interrupted: only finished rounds are included";
+        record.note(Warning::new(Severity::Distortion, text));
     }
     Ok(run)
 }
@@ -124,10 +138,6 @@ pub(crate) fn run_on(
     }
     if error.is_some() || interrupt.load(Ordering::Relaxed) {
         record.limited_by_max_write = None;
-    }
-    if interrupt.load(Ordering::Relaxed) {
-        let text = "interrupted: only finished rounds are included";
-        record.note(Warning::new(Severity::Distortion, text));
     }
     Ok(SurveyRun { error, ..runner.steps.so_far() })
 }

@@ -218,6 +218,27 @@ fn a_setting_that_a_policy_forbids_is_left_out_and_durability_becomes_flush_sett
 }
 
 #[test]
+fn a_dry_run_refuses_the_durability_that_the_real_run_refuses() {
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let kafka = KafkaLike::before(cluster.address(1), &["flush.messages"]);
+    let folder = tempfile::tempdir().unwrap();
+    for (flags, status) in [
+        ("--need 100/s --durability fsync", 2),
+        ("--need 100/s --durability fsync --dry-run", 2),
+        ("--need max --up-to 900/s --durability fsync --dry-run", 2),
+        ("--need 100/s --durability fsync --dry-run --waive durability", 0),
+        ("--need 100/s --dry-run", 0),
+    ] {
+        let (ended, said) = in_use::drive(folder.path(), kafka.address, flags);
+        assert_eq!(
+            (ended, said.contains("add --waive durability")),
+            (status, status == 2),
+            "{said}"
+        );
+    }
+}
+
+#[test]
 fn an_advertised_address_that_does_not_work_is_named_before_a_topic_is_created() {
     let broken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = broken.local_addr().unwrap();

@@ -100,7 +100,8 @@ impl Driver {
         driver.read_batching(&producer)?;
         driver.read_limits(&producer)?;
         driver.sort_unapplied(&producer);
-        driver.read_consumer(&file.properties(&[CONSUMER])?);
+        driver.ignored.extend(file.properties(&[CONSUMER])?.keys_except(&[]));
+        driver.read_consumer(&file.properties(&[COMMON, CONSUMER])?);
         driver.ignored.sort();
         driver.ignored.dedup();
         Ok(driver)
@@ -204,17 +205,10 @@ impl Driver {
     }
 
     fn read_consumer(&mut self, consumer: &Yaml<'_>) {
-        for name in consumer.keys_except(&[]) {
-            let is_changed =
-                |&(key, default): &(&str, &str)| key == name && consumer.text(key) != Some(default);
-            if FETCH_KEYS.iter().any(is_changed) {
-                self.leave_out(
-                    &name,
-                    "the consumers fetch each record at once from its leader",
-                    "",
-                );
-            } else {
-                self.ignored.push(name);
+        for (key, default) in FETCH_KEYS {
+            if consumer.text(key).is_some_and(|value| value != default) {
+                self.ignored.retain(|name| name != key);
+                self.leave_out(key, "the consumers fetch each record at once from its leader", "");
             }
         }
     }

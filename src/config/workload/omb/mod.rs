@@ -70,9 +70,23 @@ pub(super) struct Remainder {
     notes: Vec<String>,
     differences: Vec<Difference>,
     inherits_min_isr: bool,
+    /// The number of topics, if the translation has a group of partitions for each of several.
+    grouped_topics: Option<u32>,
 }
 
 impl Remainder {
+    /// Returns overrides of `load.partition_groups`, most groups first, of which the first that fits
+    /// is to apply. They let the user set a number of partitions or producers that the topics do not
+    /// divide.
+    pub(super) fn fewer_groups(&self) -> impl Iterator<Item = Override> {
+        let topics = self.grouped_topics.unwrap_or(0);
+        let divisors = (1..topics).rev().filter(move |groups| topics.is_multiple_of(*groups));
+        divisors.map(|groups| Override {
+            key: "load.partition_groups".to_owned(),
+            value: groups.to_string(),
+        })
+    }
+
     /// Completes `workload`, which was parsed from the translation with `overrides` applied.
     pub(super) fn add_to(self, workload: &mut Workload, overrides: &[Override]) {
         let sets_min_isr = |set: &Override| ["min_isr", "cluster.min_isr"].contains(&&*set.key);
@@ -80,6 +94,13 @@ impl Remainder {
             self.inherits_min_isr && !overrides.iter().any(sets_min_isr);
         workload.load.is_from_omb = true;
         workload.notes.extend(self.notes.into_iter().map(Note::Setting));
+        let groups = workload.load.partition_groups;
+        if let Some(topics) = self.grouped_topics.filter(|topics| *topics != groups) {
+            workload.notes.push(Note::Setting(format!(
+                "OpenMessaging Benchmark: topics = {topics}: with --set, the partitions and \
+                 producers are divided as if topics were {groups}"
+            )));
+        }
         workload.differences.extend(self.differences);
     }
 }
@@ -180,6 +201,7 @@ impl Translation<'_> {
             self.differ("producersPerTopic", &what, "");
         } else if topics > 1 && partitions == asked {
             self.load.push(format!("partition_groups = {topics}"));
+            self.remainder.grouped_topics = u32::try_from(topics).ok();
         }
         Ok(())
     }
@@ -361,6 +383,7 @@ mod tests {
     use expect_test::expect_file;
 
     use super::*;
+    use crate::config::workload::input::Input;
 
     /// Compares the translation of each `.yaml` file, or its error, with the golden file beside it.
     /// `UPDATE_EXPECT=1` rewrites those.
@@ -476,6 +499,7 @@ mod tests {
             "topicConfig: compression.type=gzip",
             "topicConfig: flush.messages=100",
             "consumerConfig: fetch.min.bytes=100000",
+            "commonConfig: client.rack=a",
         ];
         assert_eq!(changing.into_iter().find(|blocks| !differs(*blocks)), None);
         let harmless = [
@@ -516,6 +540,20 @@ mod tests {
             translated(Path::new("w"), text, &Driver::DEFAULT).expect("a good workload")
         };
         assert_eq!(read(&text.replace("100", "'100'")), read(text));
+    }
+
+    #[test]
+    fn partitions_that_the_topics_do_not_divide_form_as_many_groups_as_they_can() {
+        let groups = |sets: &str| {
+            let overrides: Vec<Override> =
+                sets.split(' ').map(|set| set.parse().unwrap()).collect();
+            let input = Input::open(Path::new("omb:fixtures/workloads/omb/ten-topics.yaml"));
+            input.unwrap().read(&overrides).map(|(workload, _)| workload.load.partition_groups).ok()
+        };
+        let sets = ["partitions=20", "partitions=15", "partitions=12,18", "partitions=7"];
+        assert_eq!(sets.map(groups), [10, 5, 2, 1].map(Some));
+        assert_eq!(groups("producers=4"), Some(2));
+        assert_eq!(["partitions=7 partition_groups=2", "partitions=0"].map(groups), [None, None]);
     }
 
     #[test]

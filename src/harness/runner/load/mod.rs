@@ -239,6 +239,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 spec.seed = mark::among_others(spec.seed);
             }
             spec.consume &= !external.load.skips_reads;
+            spec.default_retention_bytes = external.load.default_retention_bytes;
         }
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));
         let cluster = self.system.seen();

@@ -12,7 +12,7 @@ use crate::analysis::results::traffic::Flow;
 use crate::config::cells::Cell;
 use crate::config::workload::{Arrival, ConsumerThread, Pacing, Retry as RetryChoice, Workload};
 use crate::harness::deployment::kafka::RETENTION_KEY;
-use crate::kafka::types::{Acks, MonotonicTime, UncleanRecovery};
+use crate::kafka::types::{Acks, MonotonicTime, SystemKind, UncleanRecovery};
 use crate::load::checker::verdict::{Promise, Verdict};
 use crate::load::client::access::Access;
 use crate::load::driver::load::LoadMode;
@@ -83,6 +83,7 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         assignment: Vec::new(),
         key_count: load.key_count,
         key_seed: None,
+        default_retention_bytes: default_retention_bytes(workload, cell),
         late_limit: None,
         backs_off: false,
         fetch_connections: 1,
@@ -222,6 +223,14 @@ pub struct CellObservations {
     pub links: Vec<Link>,
 }
 
+/// Returns the `retention.bytes` that `cluster.kafka_properties` gives the topics of a Kafka that
+/// the run starts.
+fn default_retention_bytes(workload: &Workload, cell: &Cell) -> Option<u64> {
+    let mut properties = workload.cluster.kafka_properties.iter();
+    let (_, limit) = properties.find(|(name, _)| name == "log.retention.bytes")?;
+    limit.parse().ok().filter(|_| cell.system == SystemKind::Kafka)
+}
+
 /// Converts the load generator's outcome and the other observations to the result of one repeat.
 pub fn measured(
     repeat: usize,
@@ -348,6 +357,17 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+
+    #[test]
+    fn the_retention_in_kafkas_properties_is_the_default_of_its_topics_only() {
+        let text = "name = 'n'\ncluster.kafka_properties = 'log.retention.bytes=9000'\n\
+                    matrix.system = ['ackmark', 'kafka']";
+        let workload = Workload::from_text(Path::new("n.toml"), text).unwrap();
+        for cell in workload.cells() {
+            let limit = spec(&workload, &cell, 0).unwrap().default_retention_bytes;
+            assert_eq!(limit, (cell.system == SystemKind::Kafka).then_some(9_000));
+        }
+    }
 
     #[test]
     fn local_retention_reaches_the_topics_of_the_remote_wal() {

@@ -7,17 +7,20 @@ use std::time::Duration;
 use super::cell::{self, HWM_GATE, ISR_EXPAND, ISR_WAIT};
 use crate::analysis::results::described;
 use crate::analysis::results::observed::{Observation, Verdict};
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::schema::{Event, RunResult};
 use crate::config::difference::Difference;
-use crate::config::workload::Workload;
+use crate::config::workload::{Fault, Workload};
 use crate::harness::deployment::external::External;
 use crate::harness::deployment::kafka::FLUSH_KEY;
+use crate::harness::faults::plan::{self, Act};
 use crate::kafka::types::DurabilityMode::{Fsync, PageCache};
 use crate::kafka::types::SystemKind;
 use crate::load::client::traffic::statuses;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const DURABILITY: &str = "durability";
+/// The kind of the event that stands for a fault that could not be injected.
+const SKIPPED: &str = "skipped";
 const MIN_ISR: &str = "min_isr";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 
@@ -125,6 +128,49 @@ pub(in crate::harness::runner) fn of_steady_state(
     })
 }
 
+/// Returns a difference for each kind of fault of which a cell of `result` lacks, in every repeat, as
+/// many injections as one whole fault of `workload` has.
+///
+/// A cell without an object store is exempt from bucket faults, since it is the control of the cells
+/// that have one.
+pub(in crate::harness::runner) fn of_faults(
+    workload: &Workload,
+    result: &RunResult,
+) -> Vec<Difference> {
+    let mut found = Vec::new();
+    for cell in &result.cells {
+        let mut replications = workload.matrix.replications.iter();
+        let has_store =
+            replications.any(|way| way.name() == cell.factors.replication && way.has_store());
+        let repeats: Vec<&[Event]> = cell.repeats.iter().map(|repeat| &repeat.events[..]).collect();
+        let faults =
+            workload.faults.iter().filter(|fault| has_store || !fault.kind.is_of_buckets());
+        found.extend(faults.filter_map(|fault| missed_fault(workload, fault, &repeats)));
+    }
+    found
+}
+
+/// Returns a difference if each of the `repeats`, given by its events, skipped as many faults of the
+/// kind of `fault` as that fault has injections.
+fn missed_fault(workload: &Workload, fault: &Fault, repeats: &[&[Event]]) -> Option<Difference> {
+    let injections = |fault: &Fault| {
+        let steps = plan::steps(std::slice::from_ref(fault), workload.load.duration);
+        steps.iter().filter(|step| step.act == Act::Inject).count()
+    };
+    let kind = fault.kind.name();
+    let of_kind = workload.faults.iter().filter(|other| other.kind.name() == kind);
+    let (own, due) = (injections(fault), of_kind.map(injections).sum::<usize>());
+    let count = |events: &[Event], kind| events.iter().filter(|event| event.kind == kind).count();
+    let injected = repeats.iter().map(|events| count(events, kind)).max()?;
+    let skipped = repeats.iter().map(|events| count(events, SKIPPED)).min()?;
+    (own > 0 && skipped >= own && injected + own <= due).then(|| {
+        let cause = format!("{} of {due} `{kind}` faults were skipped", due - injected);
+        let remedy =
+            "see the events in `ackmark report` for why, and change the fault's target or time";
+        Difference::new("skipped-fault", cause, remedy)
+    })
+}
+
 /// Returns a difference if the cluster neither accepted the topic's min ISR nor revealed its own.
 fn unknown_min_isr(seen: &Observation, external: &External) -> Option<Difference> {
     (seen.verdict == Verdict::Unobserved && !external.knows(MIN_ISR_KEY)).then(|| {
@@ -144,4 +190,32 @@ fn other_setting(key: &str, asked: &str, actual: &str) -> Difference {
 /// Returns the workload that has only the default settings.
 fn plain_workload() -> Workload {
     Workload::from_text(Path::new("plain"), "name = 'plain'").expect("the defaults are valid")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_is_missed_only_if_every_repeat_skipped_all_its_injections() {
+        let pause = "[[fault]]\nkind = 'pause'\ntarget = 'follower'\nat = '0s'\nevery = '1s'\n\
+                     for = '1ms'\n";
+        let text = format!("name = 'n'\nload.duration = '2s'\n{pause}{pause}");
+        let workload = Workload::from_text(Path::new("n"), &text).unwrap();
+        // Each repeat has four attempts, of which the given number succeed.
+        let is_missed = |injected: [usize; 2]| {
+            let events = injected.map(|count| {
+                let event = |attempt| {
+                    let kind = if attempt < count { "pause" } else { SKIPPED };
+                    serde_json::from_value(
+                        serde_json::json!({"at_us": 0, "kind": kind, "what": ""}),
+                    )
+                };
+                (0..4).map(event).collect::<Result<Vec<Event>, _>>().unwrap()
+            });
+            missed_fault(&workload, &workload.faults[1], &[&events[0][..], &events[1]]).is_some()
+        };
+        assert_eq!([[0, 0], [2, 2], [2, 1]].map(is_missed), [true; 3]);
+        assert_eq!([[4, 4], [3, 3], [0, 4]].map(is_missed), [false; 3]);
+    }
 }

@@ -44,6 +44,18 @@ fn producers_wait_for_a_consumer_or_subscriber_that_reads_nothing() {
 }
 
 #[test]
+fn the_clusters_default_retention_holds_producers_back_unless_the_topic_has_its_own() {
+    let held_back = |topic_configs| {
+        let default_retention_bytes = Some(RETENTION_BYTES as u64);
+        let spec = CellSpec { topic_configs, default_retention_bytes, ..unpaced("-1") };
+        let mut fake = Fake::new(3);
+        fake.fetch_error = ErrorCode::from_code(29);
+        run_part(&mut fake, &spec).unwrap().evidence.producer.was_held_back
+    };
+    assert_eq!([Vec::new(), unpaced("-1").topic_configs].map(held_back), [Some(true), None]);
+}
+
+#[test]
 fn a_consumer_that_keeps_up_costs_no_throughput() {
     let [(free, unlimited), (rate, limited)] = ["-1", "1000000"].map(|retention_bytes| {
         let part = run_part(&mut Fake::new(3), &unpaced(retention_bytes)).unwrap();

@@ -88,6 +88,7 @@ fn spec() -> CellSpec {
         assignment: Vec::new(),
         key_count: 1,
         key_seed: None,
+        default_retention_bytes: None,
         late_limit: None,
         backs_off: false,
         fetch_connections: 1,

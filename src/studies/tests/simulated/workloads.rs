@@ -119,6 +119,14 @@ fn a_workload_that_exceeds_max_write_is_refused_with_the_value_that_it_needs() {
 }
 
 #[test]
+fn a_workloads_producers_learn_the_clusters_default_retention() {
+    let mut cluster = Running::new(HEALTHY);
+    cluster.found.defaults.retention_bytes = Some(1 << 30);
+    let plan = workload::plan(&target(&cluster, false), paced(1e6, 10, 1, 1), IN_USE).unwrap();
+    assert_eq!(plan.external.load.default_retention_bytes, Some(1 << 30));
+}
+
+#[test]
 fn a_workload_states_the_min_isr_that_its_topic_inherits() {
     let mut cluster = Running::new(HEALTHY);
     cluster.found.defaults.min_isr = Some(3);
