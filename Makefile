@@ -62,9 +62,9 @@ list_targets = awk -v only='$1' \
 ## Start here
 .PHONY: run quick build build-unoptimised unit test-quick test help help-all
 
-# run the default workload (under two minutes), survey this machine (BUDGET=3m), then run isr-cost (5m)
+# run the default workload (under two minutes), survey this machine (BUDGET=3m), then run isr-cost (6m)
 run: build
-	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET); then isr-cost, in five minutes."
+	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET); then isr-cost, in six minutes."
 	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"
 	$(ACKMARK) survey "$(DATA)" --budget "$(BUDGET)" --out "$(OUT)"
 	$(ACKMARK) isr-cost "$(DATA)" --out "$(OUT)"

@@ -33,7 +33,8 @@ def long_outage(harness: Harness, *flags: str, followers: Sequence[Path] = ()) -
     """Measures a long outage. The leader and the controller use the machine's own disk."""
     with tempfile.TemporaryDirectory(dir=harness.data) as folder:
         directories = [folder, *map(str, followers), folder] if followers else [folder]
-        options = ["--only=long-outage", "--json", f"--out={folder}/out", *flags]
+        options = ["--only=long-outage", "--incident=freeze", "--json", f"--out={folder}/out"]
+        options += flags
         answer = json.loads(harness.output("isr-cost", *directories, *options))
         harness.keep(*Path(folder, "out").glob("*/"))
     return answer["long_outage"]

@@ -37,8 +37,8 @@ pub(super) struct Input {
     /// The capacity that a `--need max` search found, which is that search's only metric. `None`
     /// for other inputs.
     pub(super) capacity: Option<CapacityFigure>,
-    /// The values of the long outage of an `isr-cost` run, if it had one.
-    pub(super) long_outage: Option<SingleValues>,
+    /// The values of each incident of an `isr-cost` run.
+    pub(super) incidents: Vec<SingleValues>,
     /// The workload keys that the user set for an `isr-cost` run.
     pub(super) user_settings: BTreeMap<String, String>,
 }
@@ -71,7 +71,7 @@ impl Input {
             is_survey,
             history: stored::NAME,
             capacity,
-            long_outage: None,
+            incidents: Vec::new(),
             user_settings: BTreeMap::new(),
         })
     }
@@ -84,7 +84,7 @@ impl Input {
         path: &Path,
         kind: &'static str,
     ) -> Result<Input, Failure> {
-        let long_outage = record.long_outage_values();
+        let incidents = record.incident_values();
         let (mut results, mut of_long_outage) = (Vec::new(), None);
         for path in record.result_paths(path) {
             let mut result = load_run(&path)?;
@@ -98,7 +98,7 @@ impl Input {
         let all = results.iter().chain(&of_long_outage).map(|(_, result)| result);
         super::sync_warnings::of_results(path, all);
         // A long outage that was measured alone needs a result for the machine's facts.
-        if results.is_empty() && long_outage.is_some() {
+        if results.is_empty() && !incidents.is_empty() {
             results.extend(of_long_outage);
         }
         if results.is_empty() {
@@ -110,7 +110,7 @@ impl Input {
             is_survey: true,
             history: isr_cost::stored::NAME,
             capacity: None,
-            long_outage,
+            incidents,
             user_settings: record.user_settings().clone(),
         })
     }
@@ -162,7 +162,7 @@ impl Input {
         if self.is_isr_cost() {
             run.add_user_settings(&self.user_settings);
         }
-        if let Some(values) = &self.long_outage {
+        for values in &self.incidents {
             run.add_single_values(values);
         }
         if let Some(capacity) = &self.capacity {

@@ -90,8 +90,10 @@ fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
     let root = root.path();
     fs::create_dir(root.join("data")).unwrap();
     let flags = "--long-outage 16s --rate 200KB/s --partitions 3 --durability page-cache";
-    let (status, text, errors) =
-        ackmark(root, &format!("isr-cost data --json --only long-outage {flags}"));
+    let (status, text, errors) = ackmark(
+        root,
+        &format!("isr-cost data --json --only long-outage --incident freeze {flags}"),
+    );
     assert_eq!(status, Some(0), "{errors}");
     assert_eq!(fs::read_dir(root.join("data")).unwrap().count(), 0);
     let answer: Value = serde_json::from_str(&text).unwrap();
@@ -123,7 +125,7 @@ fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
     let stored = stored.strip_prefix(root).unwrap().display();
     let gate = "--allow debug-build --fail-on-inconclusive";
     for (arguments, phrase) in [
-        (format!("report {stored}"), "When two followers stop for 16 s at 0.2 MB/s"),
+        (format!("report {stored}"), "When two followers freeze for 16 s at 0.2 MB/s"),
         (format!("report {stored} --html -"), "ISR shrinks"),
         (format!("compare {stored} {stored}"), "catching up"),
         (format!("gate {stored} --baseline {stored} --details {gate}"), "copying rate"),
@@ -136,12 +138,45 @@ fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
 }
 
 #[test]
+fn a_restart_with_two_replicas_holds_readers_only_with_the_gate() {
+    let root = tempfile::tempdir().unwrap();
+    let flags = "--incident restart,slow-disk --replication-factor 2 --long-outage 12s --rate 200KB/s \
+                 --partitions 4 --durability page-cache";
+    let (status, text, errors) =
+        ackmark(root.path(), &format!("isr-cost . --json --only long-outage {flags}"));
+    assert_eq!(status, Some(0), "{errors}");
+    let answer: Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(crate::schemas::complaints_of("isr-cost", &answer), Vec::<String>::new());
+    assert!(answer["long_outage"].is_null());
+    let [restart, slow_disk] = &answer["incidents"].as_array().unwrap()[..] else {
+        panic!("{text}")
+    };
+
+    // Only the order of instants is checked: whether a client resumed before the broker was back.
+    let waits = |client: usize, key: &str| {
+        let cost = &restart["gate_costs"][client];
+        cost[key].as_f64().unwrap() > 0.9 * restart["outage_ms"].as_f64().unwrap()
+    };
+    let [writes, reads] =
+        [0, 1].map(|client| ["with_ms", "without_ms"].map(|key| waits(client, key)));
+    assert_eq!([writes, reads], [[false, false], [true, false]], "{restart}");
+    assert!(restart["gate_costs"][1]["controller_ms"].as_f64() > Some(0.0), "{restart}");
+
+    // The outage is shorter than the lag limit, so the slow broker stays in the ISRs.
+    assert_eq!(
+        (&slow_disk["below_min_isr"], &restart["below_min_isr"]),
+        (&false.into(), &true.into())
+    );
+    assert!(slow_disk["gate_costs"][1]["late_with_ms"].as_f64() > Some(0.0), "{slow_disk}");
+}
+
+#[test]
 fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
     let root = tempfile::tempdir().unwrap();
     for (flags, status, phrase) in [
         ("--min-isr 4", 2, "--min-isr 4: must be at most the replication factor, 3"),
         ("--budget 20s", 2, "--budget 20s: must be at least "),
-        ("--outage 5s", 2, "--budget 5m: must be at least "),
+        ("--outage 5s", 2, "--budget 6m: must be at least "),
         ("--set min_isr=1", 2, "use --min-isr"),
         ("--set commit_delay=soon", 2, "commit_delay"),
         ("--set replica_lag_time_max=30s", 2, "must be 20ms to 2s"),
@@ -154,16 +189,19 @@ fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
         ("--set linger=20ms --budget 90s", 2, "with linger=20ms"),
         ("--long-outage 11s", 2, "must be 12s to 5m"),
         ("--rate 50", 2, "must be bytes, bits or records per second"),
-        ("--only long-outage --min-isr 1", 2, "the min-ISR gate cannot act"),
+        ("--incident freeze --min-isr 1", 2, "the min-ISR gate cannot act"),
+        ("--incident reboot", 2, "freeze, restart, crash, slow-disk"),
+        ("--incident crash --set session_timeout=18s", 2, "--long-outage of at least 22s"),
+        ("--system kafka --incident slow-disk", 2, "not supported with --incident slow-disk"),
         ("--only long-outage --budget 60s", 2, "needs a --budget of at least "),
         ("--system kafka --only short-outages", 2, "not supported with --only short-outages"),
         ("--system kafka --durability O_DIRECT", 2, "must be page-cache or fsync"),
         (
             "--dry-run --rate 1MB/s",
             0,
-            "This measures page cache, then fsync, then the long outage.",
+            "This measures page cache, then fsync, then a freeze and a restart.",
         ),
-        ("--dry-run --rate 1MB/s --durability O_DIRECT", 0, "In the long outage, two followers"),
+        ("--dry-run --rate 1MB/s --durability O_DIRECT", 0, "20s, two followers freeze"),
         ("--dry-run --only short-outages", 0, "then fsync. It takes up to 3m"),
         ("--dry-run --only short-outages --rate 1MB/s", 0, "--rate has no effect"),
         ("--dry-run --budget 3m", 0, "The long outage was left out: "),

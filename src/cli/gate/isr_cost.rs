@@ -11,32 +11,35 @@ use super::super::exit::Failure;
 use super::super::input::Input;
 use super::{GateArguments, compare_stored, compare_surveys, done, limits, options};
 
-/// Judges the short measurements, and the long outage if both results have one.
+/// Judges the short measurements, and each incident that both results have.
 pub(super) fn judge(
     arguments: &GateArguments,
     base: &Input,
     new: &Input,
 ) -> Result<Judgement, Failure> {
     let allow = &arguments.common.allow;
-    let long_outages = base.long_outage.as_ref().zip(new.long_outage.as_ref());
+    let pairs = base.incidents.iter().filter_map(|before| {
+        Some((before, new.incidents.iter().find(|after| after.name == before.name)?))
+    });
+    let incidents: Vec<_> = pairs.collect();
     // Settings that the user changed are no adaptation, and `--allow workload` judges every metric.
     let may_be_adapted =
         base.user_settings == new.user_settings && !allow.contains(&Kind::Workload);
     let mut report = match (base.has_cells(), new.has_cells()) {
         (true, true) if may_be_adapted => compare_surveys(arguments, base, new, compare_adapted)?,
         (true, true) => compare_surveys(arguments, base, new, compare_stored)?,
-        _ if long_outages.is_some() => without_cells(arguments, base, new)?,
+        _ if !incidents.is_empty() => without_cells(arguments, base, new)?,
         _ => {
             return Err(Failure::unusable(
-                "BASE and NEW have no measurement in common; give both the same --only".to_owned(),
+                "BASE and NEW have no measurement in common; give both the same --only and --incident".to_owned(),
             ));
         }
     };
-    if let Some((before, after)) = long_outages {
+    for (before, after) in &incidents {
         report.allowed.extend(compare::overridden(single_values::obstacles(before, after), allow)?);
     }
     let mut judgement = gate::judge(report, limits(arguments));
-    if let Some((before, after)) = long_outages {
+    for (before, after) in incidents {
         single_values::judge(&mut judgement, before, after);
     }
     Ok(judgement)

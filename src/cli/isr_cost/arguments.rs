@@ -12,6 +12,7 @@ use crate::cli::{fetch_kafka, run, say};
 use crate::config::hosts::HostFile;
 use crate::config::units::duration_from_str;
 use crate::kafka::types::DurabilityMode;
+use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
 use crate::studies::isr_cost::plan::Choices;
 use crate::studies::isr_cost::run::{Job, Measurement};
@@ -22,8 +23,10 @@ use crate::studies::shared::workloads::mode_named;
 /// The maximum replication factor. Each replica is a process, and Kafka's users rarely have more
 /// than five.
 const REPLICAS_MAX: i64 = 9;
-/// Three minutes for the short measurement, and two more for the long outage.
-const DEFAULT_BUDGET: Duration = Duration::from_secs(300);
+/// The default budget's time for the short measurement, and for each incident on either system.
+const SHORT_BUDGET: Duration = Duration::from_secs(180);
+const INCIDENT_BUDGET: Duration = Duration::from_secs(90);
+const KAFKA_INCIDENT_BUDGET: Duration = Duration::from_secs(240);
 const DEFAULT_LONG_OUTAGE: Duration = Duration::from_secs(20);
 const DEFAULT_RATE: Rate = Rate::Bytes(50_000_000);
 const DEFAULT_PARTITIONS: u32 = 24;
@@ -33,8 +36,9 @@ const DEFAULT_RECORD_BYTES: u32 = 1_024;
 /// acks=all
 ///
 /// Each cost is the difference between a cluster that follows KIP-966 and the same cluster with one
-/// rule switched off. Many short outages under a light load resolve costs of a millisecond. One long
-/// outage under Kafka's default timeouts then shows what the min-ISR gate costs at your load.
+/// rule switched off. Many short outages under a light load resolve costs of a millisecond. A long
+/// outage for each --incident, under Kafka's default timeouts, then shows what the min-ISR gate costs
+/// at your load.
 #[derive(Debug, Args)]
 pub struct IsrCostArguments {
     /// Directories on the disks to measure, assigned to the brokers round-robin. With one more
@@ -74,9 +78,8 @@ pub struct IsrCostArguments {
     /// load generator stays on this machine
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Time limit for the whole command, up to 2h. The long outage runs only if time is left for it
-    /// after three minutes of short outages. Without this flag, the long outage gets two minutes
-    /// beyond the default [default: 3m]
+    /// Time limit for the whole command, up to 2h. The incidents get the time that is left after
+    /// three minutes of short outages [default: 6m, and more for further incidents or for Kafka]
     #[arg(long, value_name = "TIME", value_parser = budget)]
     budget: Option<Duration>,
     /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB for each
@@ -104,15 +107,18 @@ pub struct IsrCostArguments {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "The long outage")]
 struct LongFlags {
-    /// How long the followers are stopped, 12s to 5m [default: 20s]
+    /// What happens in the long outage, separated by commas. Kafka's disks cannot be slowed
+    /// [default: freeze,restart]
+    #[arg(long, value_name = "INCIDENTS", value_delimiter = ',', ignore_case = true)]
+    incident: Vec<Incident>,
+    /// How long each incident lasts, 12s to 5m [default: 20s]
     #[arg(long, value_name = "TIME", value_parser = long_outage)]
     long_outage: Option<Duration>,
     /// The acks=1 load in bytes, bits or records per second, such as 400Mbit/s or 20k/s [default:
     /// 50MB/s]
     #[arg(long, value_name = "RATE", value_parser = flags::rate)]
     rate: Option<Rate>,
-    /// Number of partitions that the load is spread over, all of which one broker leads [default:
-    /// 24]
+    /// Number of partitions that the load is spread over [default: 24]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
     /// Size of a record's value, 32B to 1MiB; 1KB is 1,000 bytes [default: 1KiB]
@@ -181,7 +187,34 @@ impl IsrCostArguments {
             record_bytes,
             system: long.system,
         };
-        Ok(Job { choices, long, only, has_budget: self.budget.is_some() })
+        let incidents = self.incidents()?;
+        Ok(Job { choices, long, incidents, only, has_budget: self.budget.is_some() })
+    }
+
+    /// Returns each incident that the user named once, without those that the system does not allow.
+    fn incidents(&self) -> Result<Vec<Incident>, Failure> {
+        let named = Incident::ALL.into_iter().filter(|one| self.long.incident.contains(one));
+        let (refused, allowed): (Vec<Incident>, Vec<Incident>) =
+            named.partition(|one| *one == Incident::SlowDisk && self.long.system == System::Kafka);
+        let reason = "only ackmark's brokers can emulate a slow disk";
+        if !refused.is_empty() {
+            if allowed.is_empty() {
+                return Err(Failure::unusable(format!(
+                    "--system kafka: not supported with --incident slow-disk, because {reason}"
+                )));
+            }
+            say(&format!("The slow disk is left out, because {reason}."));
+        }
+        Ok(allowed)
+    }
+
+    fn default_budget(&self) -> Duration {
+        let named = Incident::ALL.iter().filter(|one| self.long.incident.contains(one)).count();
+        let incidents = named.max(Incident::DEFAULT.len()) as u32;
+        match self.long.system {
+            System::Kafka => KAFKA_INCIDENT_BUDGET * incidents,
+            _ => SHORT_BUDGET + INCIDENT_BUDGET * incidents,
+        }
     }
 
     fn choices(&self) -> Choices {
@@ -214,6 +247,7 @@ impl IsrCostArguments {
                 ("A second mode of --durability", choices.modes.len() > 1),
             ],
             Some(Measurement::ShortOutages) => vec![
+                ("--incident", !long.incident.is_empty()),
                 ("--long-outage", long.long_outage.is_some()),
                 ("--rate", long.rate.is_some()),
                 ("--partitions", long.partitions.is_some()),
@@ -269,7 +303,7 @@ impl IsrCostArguments {
         }
         Ok(Request {
             directories,
-            budget: self.budget.unwrap_or(DEFAULT_BUDGET),
+            budget: self.budget.unwrap_or_else(|| self.default_budget()),
             steps: Vec::new(),
             earlier: None,
             executable: run::executable()?,

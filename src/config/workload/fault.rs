@@ -47,6 +47,9 @@ pub enum FaultKind {
     PageCacheLoss,
     /// `slow-sync`: every sync of the broker is delayed by this duration (`by`).
     SlowSync(Duration),
+    /// `slow-write`: the broker's disk needs this duration (`by`) for each MB that is written, even
+    /// into the page cache.
+    SlowWrite(Duration),
     /// `disk-full`: the broker's writes fail with ENOSPC. It is restarted when the fault ends.
     DiskFull,
     /// `write-error`: the broker's writes fail with EIO. It is restarted when the fault ends.
@@ -89,6 +92,7 @@ pub(super) enum Word {
     Stop,
     PageCacheLoss,
     SlowSync,
+    SlowWrite,
     DiskFull,
     WriteError,
     SyncError,
@@ -104,12 +108,13 @@ pub(super) enum Word {
     RecreateTopic,
 }
 
-pub(super) const WORDS: [(&str, Word); 18] = [
+pub(super) const WORDS: [(&str, Word); 19] = [
     ("kill", Word::Kill),
     ("pause", Word::Pause),
     ("stop", Word::Stop),
     ("page-cache-loss", Word::PageCacheLoss),
     ("slow-sync", Word::SlowSync),
+    ("slow-write", Word::SlowWrite),
     ("disk-full", Word::DiskFull),
     ("write-error", Word::WriteError),
     ("sync-error", Word::SyncError),
@@ -134,6 +139,7 @@ impl FaultKind {
             FaultKind::Stop => "stop",
             FaultKind::PageCacheLoss => "page-cache-loss",
             FaultKind::SlowSync(_) => "slow-sync",
+            FaultKind::SlowWrite(_) => "slow-write",
             FaultKind::DiskFull => "disk-full",
             FaultKind::WriteError => "write-error",
             FaultKind::SyncError => "sync-error",
@@ -153,7 +159,10 @@ impl FaultKind {
     /// Returns the delay (`by`), for the kinds that have one.
     pub fn by(self) -> Option<Duration> {
         match self {
-            FaultKind::Delay(by) | FaultKind::SlowSync(by) | FaultKind::BucketSlow(by) => Some(by),
+            FaultKind::Delay(by)
+            | FaultKind::SlowSync(by)
+            | FaultKind::SlowWrite(by)
+            | FaultKind::BucketSlow(by) => Some(by),
             _ => None,
         }
     }
@@ -189,9 +198,11 @@ impl FaultKind {
     }
 
     /// Returns whether the fault leaves its target running and its network links untouched: it
-    /// slows syncs, changes a setting or affects a bucket.
+    /// slows a disk, changes a setting or affects a bucket.
     pub fn is_harmless(self) -> bool {
-        matches!(self, FaultKind::SlowSync(_)) || self.is_of_settings() || self.is_of_buckets()
+        matches!(self, FaultKind::SlowSync(_) | FaultKind::SlowWrite(_))
+            || self.is_of_settings()
+            || self.is_of_buckets()
     }
 }
 
@@ -219,6 +230,7 @@ impl FaultKind {
             self,
             FaultKind::PageCacheLoss
                 | FaultKind::SlowSync(_)
+                | FaultKind::SlowWrite(_)
                 | FaultKind::DiskFull
                 | FaultKind::WriteError
                 | FaultKind::SyncError
@@ -370,6 +382,7 @@ fn kind(
         Word::Stop => FaultKind::Stop,
         Word::PageCacheLoss => FaultKind::PageCacheLoss,
         Word::SlowSync => FaultKind::SlowSync(by()?),
+        Word::SlowWrite => FaultKind::SlowWrite(by()?),
         Word::DiskFull => FaultKind::DiskFull,
         Word::WriteError => FaultKind::WriteError,
         Word::SyncError => FaultKind::SyncError,

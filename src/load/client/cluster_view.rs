@@ -9,8 +9,8 @@ use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
-    DescribeClusterRequest, FindCoordinatorRequest, GroupId, MetadataRequest, OffsetFetchRequest,
-    TopicName,
+    DescribeClusterRequest, FindCoordinatorRequest, GroupId, MetadataRequest, MetadataResponse,
+    OffsetFetchRequest, TopicName,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -53,12 +53,7 @@ pub fn describe(
     topic: Option<&str>,
     timeout: Duration,
 ) -> Option<Description> {
-    let topics = topic.map(|name| {
-        let name = TopicName(StrBytes::from_string(name.to_owned()));
-        MetadataRequestTopic::default().with_name(Some(name))
-    });
-    let request = MetadataRequest::default().with_topics(Some(topics.into_iter().collect()));
-    let metadata = connect(address, timeout)?.request_in(METADATA_VERSION, request).ok()?;
+    let metadata = metadata(address, topic, timeout)?;
     let ids = |nodes: &[kafka_protocol::messages::BrokerId]| -> Vec<BrokerId> {
         nodes.iter().map(|id| BrokerId(id.0)).collect()
     };
@@ -72,6 +67,35 @@ pub fn describe(
     let mut brokers: Vec<_> = metadata.brokers.iter().map(|one| BrokerId(one.node_id.0)).collect();
     brokers.sort_unstable();
     Some(Description { brokers, partitions: partitions.iter().map(partition).collect() })
+}
+
+/// Returns the advertised `host:port` of a partition's leader according to the broker at `address`,
+/// or `None` if there is no leader or the request fails.
+pub(crate) fn leader_address(
+    address: SocketAddr,
+    topic: &str,
+    partition: PartitionId,
+    timeout: Duration,
+) -> Option<String> {
+    let metadata = metadata(address, Some(topic), timeout)?;
+    let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let leader = partitions.find(|one| one.partition_index == partition.0)?.leader_id;
+    let broker = metadata.brokers.iter().find(|broker| broker.node_id == leader)?;
+    let (host, port) = (broker.host.as_str(), broker.port);
+    Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+}
+
+fn metadata(
+    address: SocketAddr,
+    topic: Option<&str>,
+    timeout: Duration,
+) -> Option<MetadataResponse> {
+    let topics = topic.map(|name| {
+        let name = TopicName(StrBytes::from_string(name.to_owned()));
+        MetadataRequestTopic::default().with_name(Some(name))
+    });
+    let request = MetadataRequest::default().with_topics(Some(topics.into_iter().collect()));
+    connect(address, timeout)?.request_in(METADATA_VERSION, request).ok()
 }
 
 /// Returns the unfenced brokers according to the broker at `address`, or `None` if that broker does

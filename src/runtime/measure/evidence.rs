@@ -71,8 +71,10 @@ pub(crate) struct WaitEvidence {
 /// are as in [`WaitEvidence`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LongOutageEvidence {
-    /// The first time at which no ISR had a paused follower.
+    /// The first time at which the faulty brokers were followers in no ISR.
     pub(crate) shrunk_ns: Option<u64>,
+    /// The size of the smallest ISR from the start of the outage on.
+    pub(crate) smallest_isr: Option<usize>,
     /// The last time at which an ISR lacked a replica.
     pub(crate) incomplete_ns: Option<u64>,
     /// Whether the ISRs were full and the readers on time when the load ended.

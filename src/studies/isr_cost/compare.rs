@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::long_outage;
+use super::long_outage::incident::Incident;
 use super::long_outage::stored::LongOutage;
 use super::short_summary::row_labels;
 use super::stored::{Cost, Record};
@@ -19,16 +20,33 @@ pub(crate) struct Comparison {
     /// Each setting that differs, with both of its values.
     different_settings: Vec<String>,
     costs: Vec<Pair>,
+    /// The freeze, which `incidents` also lists.
     long_outage: LongOutages,
+    /// Each incident that either result has.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    incidents: Vec<LongOutages>,
     /// The warnings of both results, each with its side.
     warnings: Vec<String>,
 }
 
-/// The long outage of each result, if it has one.
+/// One incident in each result, if that result has it.
 #[derive(Debug, Serialize)]
 struct LongOutages {
+    #[serde(skip)]
+    incident: Incident,
     base: Option<LongOutage>,
     new: Option<LongOutage>,
+}
+
+impl LongOutages {
+    fn new(incident: Incident, records: [&Record; 2]) -> LongOutages {
+        let [base, new] = records.map(|record| record.incident(incident).cloned());
+        LongOutages { incident, base, new }
+    }
+
+    fn sides(&self) -> [Option<&LongOutage>; 2] {
+        [self.base.as_ref(), self.new.as_ref()]
+    }
 }
 
 /// One cost that both results have. The flattened fields are those of the new result.
@@ -57,10 +75,10 @@ fn has_changed(base: &Added, new: &Cost, same_within: f64) -> Option<bool> {
 }
 
 fn different_settings(records: [&Record; 2]) -> Vec<String> {
-    let have_long_outages = records.iter().all(|record| record.long_outage.is_some());
-    let [base, new] = records.map(|Record { plan, long_outage, .. }| {
+    let have_long_outages = records.iter().all(|record| !record.incidents.is_empty());
+    let [base, new] = records.map(|Record { plan, incidents, .. }| {
         let mut settings = plan.settings.clone();
-        let long_outage = long_outage.iter().filter(|_| have_long_outages);
+        let long_outage = incidents.first().into_iter().filter(|_| have_long_outages);
         settings.extend(long_outage.flat_map(LongOutage::settings));
         let chosen = [
             ("replication_factor", plan.replication_factor.to_string()),
@@ -97,15 +115,15 @@ impl Comparison {
         let warnings = [("BASE", base), ("NEW", new)].into_iter().flat_map(|(side, record)| {
             record.warnings.iter().map(move |warning| format!("{side}: {warning}"))
         });
+        let incidents =
+            Incident::ALL.into_iter().map(|incident| LongOutages::new(incident, [base, new]));
         Comparison {
             base: paths[0].display().to_string(),
             new: paths[1].display().to_string(),
             different_settings: different_settings([base, new]),
             costs: new.findings.costs.iter().filter_map(pair).collect(),
-            long_outage: LongOutages {
-                base: base.long_outage.clone(),
-                new: new.long_outage.clone(),
-            },
+            long_outage: LongOutages::new(Incident::Freeze, [base, new]),
+            incidents: incidents.filter(|pair| pair.base.is_some() || pair.new.is_some()).collect(),
             warnings: warnings.collect(),
         }
     }
@@ -120,11 +138,11 @@ impl Comparison {
 
     fn blocks(&self) -> Vec<Block> {
         let changed = self.costs.iter().filter(|pair| pair.changed).count();
-        let long = [self.long_outage.base.as_ref(), self.long_outage.new.as_ref()];
-        let of_long = long_outage::compare::headline(long);
-        let whose = if long.iter().any(Option::is_some) { " of the short outages" } else { "" };
+        let sides = self.incidents.iter().map(LongOutages::sides);
+        let of_long: Vec<String> = sides.filter_map(long_outage::compare::headline).collect();
+        let whose = if self.incidents.is_empty() { "" } else { " of the short outages" };
         let of_short = match (changed, self.costs.len()) {
-            (_, 0) if of_long.is_some() => None,
+            (_, 0) if !of_long.is_empty() => None,
             (_, 0) => Some("The two runs have no measurement in common.".to_owned()),
             (0, all) => Some(format!(
                 "None of the {all} values{whose} differs by more than chance explains."
@@ -147,13 +165,15 @@ impl Comparison {
             }
         }
         let sides = [("BASE", &self.base), ("NEW", &self.new)];
-        vec![
+        let mut blocks = vec![
             Block::Headline(conclusion),
             Block::Labelled(sides.map(|(label, path)| (label.to_owned(), path.clone())).into()),
             Block::List(self.different_settings.clone()),
-            long_outage::compare::table(long).into(),
-            table.into(),
-            Block::Warnings(self.warnings.clone()),
-        ]
+        ];
+        for pair in &self.incidents {
+            blocks.push(long_outage::compare::table(pair.incident, pair.sides()).into());
+        }
+        blocks.extend([table.into(), Block::Warnings(self.warnings.clone())]);
+        blocks
     }
 }

@@ -47,9 +47,10 @@ pub(super) fn in_sync(record: &Record) -> Option<String> {
         let own: Vec<&Cost> = costs.iter().copied().filter(is_own).collect();
         (!own.is_empty()).then(|| format!("The {} adds {}.", name(rule), clause(&own)))
     };
+    // Only a p99 that shows a cost is among `costs`, so the other findings are about the p50.
     Some(match overall(&costs) {
-        Finding::None => "Neither rule costs anything while all replicas are in sync.".to_owned(),
-        Finding::Undecided => "No cost was found while all replicas are in sync.".to_owned(),
+        Finding::None => "With all replicas in sync, neither rule adds to the p50.".to_owned(),
+        Finding::Undecided => "With all replicas in sync, no cost was found at the p50.".to_owned(),
         Finding::Cost => Rule::ALL.into_iter().filter_map(of_rule).collect::<Vec<_>>().join(" "),
     })
 }

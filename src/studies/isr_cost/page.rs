@@ -14,10 +14,11 @@ use crate::studies::shared::questions::counted;
 const TITLE: &str = "What do the min-ISR gate and the wait for the controller cost?";
 const PICTURE_TITLE: &str = "One short outage under each variant";
 
-const LONG_METHOD: &str = "The long outage ran once with the min-ISR gate and once without it. Only \
-    the acks=1 load is heavy. A light acks=all producer writes to a topic with the same min ISR and, \
-    in the same requests, to a topic with min ISR 1. A record is late if it waits 250 ms longer than \
-    twice the usual latency. Catching up lasts until the last late record has been read.";
+const LONG_METHOD: &str = "Each incident ran once with the min-ISR gate and, if the ISR fell below \
+    min ISR, once without it. Only the acks=1 load is heavy. A light acks=all producer writes to \
+    a topic with the same min ISR and, in the same requests, to another topic with min ISR 1. A \
+    record is late if it waits 250 ms longer than twice the usual latency. The controller's part of \
+    a wait is the time in which it was committing an election or an ISR change.";
 
 const METHOD: [&str; 4] = [
     "Each value is the difference between KIP-966 and the same cluster without that one rule. The \
@@ -44,13 +45,17 @@ pub(crate) fn render(answer: &IsrCost) -> String {
     let mut blocks = vec![Block::note(started_at)];
     blocks.extend(summary::blocks(record));
     // Insert the chart after the start time and the headline.
-    let mut pictures = long_outage::picture::of(&answer.results).into_iter().chain(picture(answer));
-    blocks.splice(2..2, pictures.next());
-    blocks.push(summary::short_section(record));
-    blocks.extend(pictures);
+    let incidents = record.incidents.iter();
+    let mut of_incidents =
+        incidents.filter_map(|long| long_outage::picture::of(long.incident, &answer.results));
+    let mut of_short = picture(answer);
+    blocks.splice(2..2, of_incidents.next().or_else(|| of_short.take()));
+    blocks.extend(of_incidents);
+    blocks.extend([summary::incidents_section(record), summary::short_section(record)]);
+    blocks.extend(of_short);
     blocks.push(Block::section("Every value", vec![short_summary::every_value(record).into()]));
     let mut method: Vec<Block> =
-        record.long_outage.iter().map(|_| Block::note(LONG_METHOD)).collect();
+        record.incidents.iter().take(1).map(|_| Block::note(LONG_METHOD)).collect();
     if !record.modes.is_empty() {
         method.push(Block::note(record.plan.describe()));
         method.extend(METHOD.map(Block::note));

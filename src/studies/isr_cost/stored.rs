@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
 
+use super::long_outage::incident::Incident;
 use super::long_outage::stored::LongOutage;
 use super::plan::{Kind, Plan, Situation};
 use super::{cautions, page};
@@ -49,10 +50,13 @@ pub(crate) struct Record {
     pub(crate) modes: Vec<String>,
     #[serde(flatten)]
     pub(crate) findings: Findings,
-    /// The findings of the long outage. Null if it was not selected, or was left out for the reason
-    /// that `notes` gives.
+    /// The freeze, which `incidents` also lists. Null if it was not selected, or was left out for the
+    /// reason that `notes` gives.
     #[serde(default)]
-    pub(crate) long_outage: Option<LongOutage>,
+    pub(super) long_outage: Option<LongOutage>,
+    /// The findings of each incident that was measured, in order.
+    #[serde(default)]
+    pub(super) incidents: Vec<LongOutage>,
     pub(crate) plan: Plan,
     /// A description of each disk that the nodes used. Earlier releases did not store it.
     #[serde(default)]
@@ -178,6 +182,10 @@ impl Record {
                 let mut record: Record = serde_json::from_str(&text).map_err(malformed)?;
                 // Earlier releases stored the secrets.
                 record.hide_secrets();
+                // Earlier releases measured only the freeze.
+                if record.incidents.is_empty() {
+                    record.incidents.extend(record.long_outage.clone());
+                }
                 Ok(record)
             }
             found => Err(ReadError::Version { of, file, found }),
@@ -203,7 +211,7 @@ impl Record {
         let results = self.result_paths(path).into_iter().map(|path| folder::load(&path));
         let results: Vec<RunResult> = results.collect::<Result<_, _>>()?;
         // Release 4a7a1b85 stored the warnings only in the workloads' results.
-        let has_new_values = !self.findings.healthy.is_empty() || self.long_outage.is_some();
+        let has_new_values = !self.findings.healthy.is_empty() || !self.incidents.is_empty();
         if self.warnings.is_empty() && !has_new_values {
             self.warnings = cautions::of(&results);
         }
@@ -215,9 +223,20 @@ impl Record {
         &self.plan.settings
     }
 
-    /// Returns the values of the long outage for the regression gate and the history.
-    pub(crate) fn long_outage_values(&self) -> Option<SingleValues> {
-        Some(self.long_outage.as_ref()?.single_values(&self.plan))
+    /// Returns the values of each incident for the regression gate and the history.
+    pub(crate) fn incident_values(&self) -> Vec<SingleValues> {
+        self.incidents.iter().map(|long| long.single_values(&self.plan)).collect()
+    }
+
+    pub(super) fn incident(&self, incident: Incident) -> Option<&LongOutage> {
+        self.incidents.iter().find(|long| long.incident == incident)
+    }
+
+    /// Returns this record with the findings of `incidents`.
+    pub(super) fn with_incidents(mut self, incidents: Vec<LongOutage>) -> Record {
+        self.incidents = incidents;
+        self.long_outage = self.incident(Incident::Freeze).cloned();
+        self
     }
 
     /// Returns the mode that the summary's sentences and table are about.

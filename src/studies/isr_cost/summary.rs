@@ -1,7 +1,7 @@
 //! Lays out the terminal summary of `isr-cost`: the headline, one table, and the notes that a reader
-//! needs to apply them to another cluster. The long outage leads if it was measured.
+//! needs to apply them to another cluster. The incidents lead if any was measured.
 
-use super::long_outage::stored::LongOutage;
+use super::long_outage::{self, stored::LongOutage};
 use super::stored::Record;
 use super::{headline, short_summary};
 use crate::analysis::report::document::{self, Block};
@@ -19,7 +19,7 @@ pub(super) enum Cut {
     /// The blank line below the table is dropped.
     SecondBlankLine,
     BothBlankLines,
-    /// The table's least important row is dropped.
+    /// The least important row of the short outages' table is dropped.
     OneRow,
     /// The advice on what to do next is dropped.
     Advice,
@@ -72,11 +72,12 @@ fn text(record: &Record, cut: Cut) -> String {
     document::text(&blocks, WIDTH)
 }
 
-/// Returns the whole summary, followed by every value of the short measurement.
+/// Returns the whole summary, followed by every value of the incidents and of the short measurement.
 pub(crate) fn with_every_value(record: &Record) -> String {
     let every_value = short_summary::every_value(record).titled("Every value").into();
     let parts = [
         text(record, Cut::Nothing),
+        document::text(&[incidents_section(record)], document::WIDTH),
         document::text(&[short_section(record)], WIDTH),
         document::text(&[every_value], document::WIDTH),
     ];
@@ -88,10 +89,21 @@ pub(super) fn blocks(record: &Record) -> Vec<Block> {
     blocks_after(record, Cut::Nothing)
 }
 
-/// Returns the findings of the short measurement, if the long outage has taken their place in the
+/// Returns a table of all clients for each incident. The section is empty if there was none.
+pub(super) fn incidents_section(record: &Record) -> Block {
+    match record.incidents.is_empty() {
+        true => Block::group(Vec::new()),
+        false => {
+            let tables = record.incidents.iter().map(|long| long.table().into());
+            Block::section("Each client in each incident", tables.collect())
+        }
+    }
+}
+
+/// Returns the findings of the short measurement, if the incidents have taken their place in the
 /// summary. Otherwise the section is empty.
 pub(super) fn short_section(record: &Record) -> Block {
-    if record.long_outage.is_none() || record.modes.is_empty() {
+    if record.incidents.is_empty() || record.modes.is_empty() {
         return Block::group(Vec::new());
     }
     let blocks = vec![
@@ -103,10 +115,10 @@ pub(super) fn short_section(record: &Record) -> Block {
 }
 
 fn blocks_after(record: &Record, cut: Cut) -> Vec<Block> {
-    let (headline, table, mut lines) = match &record.long_outage {
+    let (headline, table, mut lines) = match leading_incident(record) {
         Some(long) => (
-            long_headline(record, long),
-            long.table(cut < Cut::OneRow),
+            long_headline(record),
+            long_outage::summary::overview(&record.incidents),
             long_lines(record, long, cut),
         ),
         None => (
@@ -143,9 +155,18 @@ fn joined(sentences: impl IntoIterator<Item = Option<String>>) -> Option<String>
     sentences.into_iter().flatten().reduce(|first, second| format!("{first} {second}"))
 }
 
-fn long_headline(record: &Record, long: &LongOutage) -> String {
-    let wait = long.on_controller(headline::controller_wait_ms(record));
-    joined([Some(long.headline()), wait, headline::in_sync(record)]).unwrap_or_default()
+/// Returns the incident that the labelled sentences are about: the first in which the gate closed,
+/// or else the first.
+fn leading_incident(record: &Record) -> Option<&LongOutage> {
+    record.incidents.iter().find(|long| long.below_min_isr).or(record.incidents.first())
+}
+
+fn long_headline(record: &Record) -> String {
+    let Record { incidents, plan, .. } = record;
+    let gate = long_outage::headline::of(incidents, plan);
+    let light_ms = headline::controller_wait_ms(record);
+    let wait = long_outage::headline::on_controller(incidents, light_ms, plan);
+    joined([Some(gate), wait, headline::in_sync(record)]).unwrap_or_default()
 }
 
 fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
@@ -155,7 +176,7 @@ fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
         short_summary::conditions(record),
     ];
     vec![
-        ("Scaling", Some(long.scaling()).filter(|_| cut < Cut::Explanations)),
+        ("Scaling", long.scaling().filter(|_| cut < Cut::Explanations)),
         ("Healthy", short_summary::healthy(record, long.mode()).or_else(|| long.healthy())),
         ("Advice", long.advice().filter(|_| cut < Cut::Advice)),
         ("Tested", joined(tested)),
@@ -163,7 +184,7 @@ fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
 }
 
 fn limits(record: &Record, cut: Cut) -> Option<String> {
-    let shows_short = record.long_outage.is_none();
+    let shows_short = record.incidents.is_empty();
     let impossible = record.plan.impossible().into_iter().filter(|_| shows_short);
     let advice = short_summary::advice(record).filter(|_| shows_short && cut < Cut::Advice);
     let notes = impossible.map(str::to_owned).chain(record.notes.iter().cloned());

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::compare::Comparison;
+use super::long_outage::incident::Incident;
 use super::long_outage::tests::simulated;
 use super::plan::{Choices, Kind, Plan, Situation, SyncTimes};
 use super::stored::{Commit, IsrCost, Record, VERSION};
@@ -57,6 +58,7 @@ fn answer(choices: &Choices, modes: &[&str], commit_ms: f64, events: usize, seed
         findings: findings::of(&plan, &modes, &results, Some(MS / 4)),
         modes,
         long_outage: None,
+        incidents: Vec::new(),
         plan,
         disks: Vec::new(),
         warnings: Vec::new(),
@@ -66,14 +68,23 @@ fn answer(choices: &Choices, modes: &[&str], commit_ms: f64, events: usize, seed
     IsrCost { record, results }
 }
 
-/// Returns an answer with a long outage in which the followers copy `speed` times as fast as the
-/// load, and with the short measurement in `modes`.
+/// Returns an answer with the default incidents, after which the followers copy `speed` times as
+/// fast as the load, and with the short measurement in `modes`.
 fn with_long_outage(modes: &[&str], outage_s: u64, speed: f64, system: System) -> IsrCost {
-    let mut answer = answer(&choices(3, 2, &[]), modes, 1.1, 14, 1);
-    let (found, results) = simulated(outage_s, speed, system);
-    answer.record.long_outage = Some(found);
-    answer.results.extend(results);
-    answer
+    with_incidents(&Incident::DEFAULT, modes, outage_s, speed, system)
+}
+
+fn with_incidents(
+    incidents: &[Incident],
+    modes: &[&str],
+    outage_s: u64,
+    speed: f64,
+    system: System,
+) -> IsrCost {
+    let IsrCost { record, results } = answer(&choices(3, 2, &[]), modes, 1.1, 14, 1);
+    let simulate = |incident: &Incident| simulated(*incident, outage_s, speed, system);
+    let (found, more): (Vec<_>, Vec<_>) = incidents.iter().map(simulate).unzip();
+    IsrCost { record: record.with_incidents(found), results: [results, more.concat()].concat() }
 }
 
 fn words(text: &str) -> String {
@@ -306,7 +317,7 @@ fn the_long_outage_gives_the_headline_and_the_report_keeps_the_short_outages() {
     expect_test::expect_file![golden].assert_eq(&text);
 
     let report = summary::with_every_value(&answer.record);
-    for moved in ["One follower out", "A commit took", "Every value"] {
+    for moved in ["One follower out", "A commit took", "Every value", "time late, s"] {
         assert!(report.contains(moved) && !text.contains(moved), "{moved}\n{report}");
     }
     let page = page::render(&answer);
@@ -321,7 +332,7 @@ fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
     for (modes, outage_s, speed, system, phrase) in [
         (&["fsync"][..], 60, 3.0, System::Ackmark, "other partitions wait 30 s instead of 8.5 s"),
         (&["fsync"], 20, 0.5, System::Ackmark, "wait at least 20 s"),
-        (&[], 20, 3.0, System::Ackmark, "2.6 ms to an ISR change during the catching up."),
+        (&[], 20, 3.0, System::Ackmark, "ISR change, including its linger of 25 ms."),
         (&[], 300, 9.0, System::Kafka, "Min ISR 1 stood in"),
     ] {
         let mut record = with_long_outage(modes, outage_s, speed, system).record;
@@ -334,6 +345,37 @@ fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
             assert!(words(&text).contains(phrase), "{phrase}\n{text}");
         }
     }
+}
+
+#[test]
+fn every_incident_has_a_row_in_the_summary_and_a_series_of_its_own() {
+    for (outage_s, speed) in [(20, 3.0), (300, 0.5)] {
+        let answer = with_incidents(&Incident::ALL, &["fsync"], outage_s, speed, System::Ackmark);
+        let text = summary::render(&answer.record);
+        assert_fits(&text);
+        for name in Incident::ALL.map(Incident::name) {
+            let is_row = |line: &&str| line.starts_with(&format!("{name}  "));
+            assert_eq!(text.lines().filter(is_row).count(), 1, "{text}");
+        }
+        let values = answer.record.incident_values();
+        let names: Vec<&str> = values.iter().map(|values| values.name.as_str()).collect();
+        assert_eq!(names[..2], ["long outage", "long outage (restart)"]);
+        assert!(page::render(&answer).contains("The slow disk with the min-ISR gate"));
+    }
+}
+
+#[test]
+fn the_long_outage_of_an_earlier_release_opens_as_a_freeze() {
+    let record = Record::load("results/published/experiments/isr-cost".as_ref()).unwrap();
+    let mut stored = serde_json::to_value(&record).unwrap();
+    stored.as_object_mut().unwrap().remove("incidents");
+    let long = stored["long_outage"].as_object_mut().unwrap();
+    long.retain(|key, _| !["incident", "below_min_isr"].contains(&key.as_str()));
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("isr-cost.json"), stored.to_string()).unwrap();
+    let loaded = Record::load(folder.path()).unwrap();
+    assert!(loaded.incident(Incident::Freeze).unwrap().below_min_isr);
+    assert!(summary::render(&loaded).starts_with("When two followers freeze for 20 s"));
 }
 
 #[test]
@@ -354,11 +396,11 @@ fn four_busy_disks_do_not_overflow_the_summary_or_displace_the_warning_about_syn
     long.disks = vec![disk.to_owned(); 4];
     long.warnings = warnings[..2].to_vec();
     let text = words(&summary::render(&long));
-    for kept in ["Each second of outage adds", "time late, s", "4 disks", "md0 was busy"] {
+    for kept in ["Each second of outage adds", "Worst wait in s", "4 disks", "md0 was busy"] {
         assert!(text.contains(kept), "{kept}\n{text}");
     }
 
-    let short = Record { long_outage: None, ..long.clone() };
+    let short = long.clone().with_incidents(Vec::new());
     for mut record in [long, short] {
         for count in 1..=warnings.len() {
             record.warnings = warnings[..count].to_vec();

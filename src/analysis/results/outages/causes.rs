@@ -34,7 +34,7 @@ impl Proposal {
 }
 
 /// Breaks down the period `held` by cause, for a fault that ended at `return_ns`. Returns `None` if
-/// no partition stalled during that period.
+/// no partition stalled or got a new leader during that period.
 pub(super) fn of(
     held: &Range<u64>,
     return_ns: u64,
@@ -44,7 +44,9 @@ pub(super) fn of(
     let blocks = |event: &&&IsrEvent| match event.kind {
         IsrEventKind::Stall { .. } => true,
         IsrEventKind::UnderMinIsr { .. } => acks == Acks::All,
-        IsrEventKind::Led { .. } | IsrEventKind::Change { .. } => false,
+        // The partition had no leader that clients could reach until it got this one.
+        IsrEventKind::Led { known_ns, .. } => known_ns >= held.start,
+        IsrEventKind::Change { .. } => false,
     };
     let overlaps =
         |event: &&&IsrEvent| event.began_ns() < held.end && event.ended_ns() > held.start;

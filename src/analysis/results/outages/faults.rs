@@ -14,6 +14,8 @@ pub(super) struct Injected {
     /// The time at which the controller unfenced the last of the affected nodes, if it had fenced
     /// any.
     pub(super) unfenced_ns: Option<u64>,
+    /// Whether the first fault ended a process, which had to start again.
+    pub(super) is_restart: bool,
     /// The time at which the next fault after this group began, if one did.
     pub(super) next_ns: Option<u64>,
 }
@@ -44,6 +46,7 @@ pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> V
             first_ns,
             over_ns,
             unfenced_ns,
+            is_restart: matches!(first.kind, FaultKind::Stop | FaultKind::Kill),
             next_ns,
         }));
     }
@@ -60,13 +63,15 @@ fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
 }
 
 /// Names the outage that `faults` make up, such as `one follower stops`. Returns `None` if a fault
-/// is not the loss of a node or a link, or if it targets a leader or a group coordinator.
+/// is neither the loss of a node or a link nor a throttled disk, or if it targets a leader or a
+/// group coordinator.
 fn name(faults: &[&Fault]) -> Option<String> {
     let clause = |alike: &[&Fault]| {
         let (one, several) = match (alike[0].kind, alike[0].target) {
             (FaultKind::Pause, _) => ("stops", "stop"),
             (FaultKind::Kill, _) => ("dies", "die"),
             (FaultKind::Stop, _) => ("shuts down", "shut down"),
+            (FaultKind::SlowWrite(_), _) => ("writes slowly", "write slowly"),
             (FaultKind::Cut, _) => ("is cut", "are cut"),
             (FaultKind::CutHeartbeats, _) => ("drops heartbeats", "drop heartbeats"),
             _ => return None,

@@ -62,8 +62,8 @@ pub struct Outage {
     /// The number of records whose first attempt got an error response.
     pub refused_records: u64,
     /// The breakdown by cause of `writes.held_ns` under `acks=all`, and otherwise of
-    /// `reads.held_ns`. It is absent if leaders changed or reported no stall of the high watermark.
-    /// Apache Kafka's leaders never report stalls.
+    /// `reads.held_ns`. It is absent if no leader reported a stall of the high watermark or its own
+    /// election. Apache Kafka's leaders report neither.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub causes: Option<Causes>,
     /// The times at which the ISR changed and the clients resumed. They are absent unless a leader
@@ -95,6 +95,10 @@ pub struct HoldUp {
     pub after_return_ns: u64,
     /// The highest latency of any record during the outage, in nanoseconds.
     pub worst_ns: u64,
+    /// The part of `worst_ns` during which the controller was committing an election or an ISR
+    /// change, in nanoseconds. Only the long outage of `isr-cost` on ackmark's brokers has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) controller_ns: Option<u64>,
     /// The latency above which a record counted as late, in nanoseconds.
     pub threshold_ns: u64,
     /// The age of the oldest waiting record in microseconds, for each step from the start of the

@@ -38,6 +38,8 @@ struct Repeat<'a> {
     pauses: &'a Spans,
     /// The evidence of a long outage, if the harness followed one.
     long: Option<&'a LongOutageEvidence>,
+    /// The controller's commits during a long outage, if the leaders reported their events.
+    commits: Option<Spans>,
 }
 
 pub(super) fn outages(
@@ -79,6 +81,8 @@ pub(super) fn outages(
         writes: waits(acknowledged.collect(), &evidence.given_up),
         reads: waits(evidence.consumed.clone(), &evidence.unread),
         refused: &evidence.refused,
+        commits: (long.is_some() && !events.is_empty())
+            .then(|| long::commits(&events, &measured.failovers, zero_ns)),
         events,
         pauses,
         long,
@@ -123,8 +127,7 @@ impl Repeat<'_> {
         let has_new_leader = events.iter().any(
             |event| matches!(event.kind, IsrEventKind::Led { known_ns, .. } if known_ns >= from_ns),
         );
-        let divided = if self.acks == Acks::All { &held[0] } else { &held[1] };
-        let divided = divided.as_ref().filter(|_| !has_new_leader);
+        let divided = held[usize::from(self.acks != Acks::All)].as_ref();
         let refused = self.refused.iter().filter(|(at_ns, _)| (from_ns..limit_ns).contains(at_ns));
         Outage {
             event: injected.event.clone() + if has_new_leader { " and leaders change" } else { "" },
@@ -160,7 +163,9 @@ impl Repeat<'_> {
         let limit_ns = self.limit_ns(injected);
         let lengths = if self.long.is_some() { LONG_TIMELINE_LENGTHS } else { TIMELINE_LENGTHS };
         let timeline_us = waits.timeline_us(&fault, lengths, limit_ns);
-        HoldUp { timeline_us, ..waits.hold_up(span, fault.end, limit_ns) }
+        let worst = self.commits.as_ref().and_then(|all| Some((waits.worst(span, limit_ns)?, all)));
+        let controller_ns = worst.map(|(wait, commits)| long::controller_ns(wait, commits));
+        HoldUp { timeline_us, controller_ns, ..waits.hold_up(span, fault.end, limit_ns) }
     }
 
     fn details(
@@ -170,7 +175,9 @@ impl Repeat<'_> {
         span: &Range<u64>,
         events: &[&IsrEvent],
     ) -> LongOutageDetails {
-        let return_ns = self.zero_ns + injected.first_ns.end;
+        let over_ns = self.zero_ns + injected.first_ns.end;
+        let unfenced_ns = injected.unfenced_ns.filter(|_| injected.is_restart);
+        let return_ns = unfenced_ns.map_or(over_ns, |offset_ns| self.zero_ns + offset_ns);
         let hold_up = |arrived: &[Range<u64>]| {
             let waits = Waits::new(arrived.to_vec(), &[], long::threshold_ns(arrived, span.start))?;
             Some(self.hold_up(&waits, injected, span))
@@ -179,8 +186,11 @@ impl Repeat<'_> {
             self.reads.as_ref().and_then(|reads| reads.late(span, self.limit_ns(injected)).last());
         LongOutageDetails {
             detection_ns: evidence.shrunk_ns.map(|at_ns| at_ns.saturating_sub(span.start)),
+            smallest_isr: evidence.smallest_isr,
+            downtime_ns: unfenced_ns.map(|_| return_ns - span.start),
+            incomplete_after_return_ns: length(&(return_ns..evidence.incomplete_ns.unwrap_or(0))),
             late_after_return_ns: late_reads.map_or(0, |late| late.end.saturating_sub(return_ns)),
-            rejoin_waits_ns: long::rejoin_waits_ns(events, return_ns),
+            rejoin_waits_ns: long::rejoin_waits_ns(events, over_ns),
             healthy_writes_ns: long::healthy_ns(&evidence.writes, span.start),
             writes: hold_up(&evidence.writes),
             reads: hold_up(&evidence.reads),

@@ -299,6 +299,40 @@ fn a_second_stall_counts_and_a_later_unrelated_one_does_not() {
 }
 
 #[test]
+fn only_the_commits_within_a_client_s_worst_wait_count_as_its_wait_for_the_controller() {
+    let evidence = LongOutageEvidence {
+        writes: vec![100 * MS..1_755 * MS],
+        other_writes: vec![100 * MS..700 * MS],
+        ..LongOutageEvidence::default()
+    };
+    let controller_ms = |events: Vec<IsrEventKind>| {
+        let scene = Scene { long: Some(evidence.clone()), events, ..stalled_twice() };
+        let long = scene.outages(Acks::Leader).remove(0).long.unwrap();
+        [long.writes, long.other_writes].map(|held| Some(held?.controller_ns? / MS))
+    };
+    let events = vec![change(Expand, 1_750..1_753), change(Expand, 1_751..1_758)];
+    assert_eq!(controller_ms(events), [Some(5), Some(0)]);
+    assert_eq!(controller_ms(Vec::new()), [None, None]);
+}
+
+#[test]
+fn an_outage_in_which_leaders_change_is_broken_down_by_cause_too() {
+    let led = |first_commit: u64| IsrEventKind::Led {
+        known_ns: 300 * MS,
+        first_append_ns: None,
+        first_commit_ns: Some(first_commit * MS),
+    };
+    let causes = |resumed: u64, events: Vec<IsrEventKind>| {
+        let (faults, held) = (vec![("follower", 100..500)], vec![100..resumed + 1]);
+        Scene { faults, held, events, ..Scene::default() }.causes(Acks::Leader)
+    };
+    assert_eq!(causes(301, vec![led(301)]), [201, 0, 0, 0, 0, 1]);
+    let below = IsrEventKind::UnderMinIsr { since_ns: 300 * MS, until_ns: Some(530 * MS) };
+    let gated = vec![led(530), below, stall(300..530), change(Expand, 505..530)];
+    assert_eq!(causes(530, gated), [200, 200, 5, 2, 23, 1]);
+}
+
+#[test]
 fn a_long_outage_lasts_until_the_readers_are_on_time_and_tolerates_short_pauses_and_stalls() {
     let light = |held: Range<u64>| {
         let arrival = |due: u64| if held.contains(&due) { held.end } else { due + 2 };
@@ -306,6 +340,7 @@ fn a_long_outage_lasts_until_the_readers_are_on_time_and_tolerates_short_pauses_
     };
     let evidence = LongOutageEvidence {
         shrunk_ns: Some(700 * MS),
+        smallest_isr: Some(1),
         incomplete_ns: Some(1_800 * MS),
         has_recovered: true,
         writes: light(100..1_650),

@@ -97,18 +97,23 @@ impl Waits {
         self.all.get(self.all.partition_point(|wait| wait.start < at_ns)).map(length)
     }
 
+    /// Returns the longest wait during `outage` and the [`late`](Waits::late) periods that outlast it.
+    pub(super) fn worst(&self, outage: &Range<u64>, limit_ns: u64) -> Option<&Range<u64>> {
+        let ends = self.late(outage, limit_ns).map(|period| period.end);
+        self.during(outage.start..ends.fold(outage.end, u64::max)).max_by_key(|wait| length(wait))
+    }
+
     /// Summarises how long these clients were delayed by `outage`, whose first fault ended at
     /// `return_ns`. The period of delay is cut off at `limit_ns`.
     pub(super) fn hold_up(&self, outage: &Range<u64>, return_ns: u64, limit_ns: u64) -> HoldUp {
         let held = self.held(outage, limit_ns).unwrap_or(0..0);
         let late_ns: u64 = self.late(outage, limit_ns).map(|period| length(&period)).sum();
-        let ends = self.late(outage, limit_ns).map(|period| period.end);
-        let waits = self.during(outage.start..ends.fold(outage.end, u64::max));
         HoldUp {
             held_ns: length(&held),
             held_again_ns: Some(late_ns - length(&held)).filter(|ns| *ns > 0),
             after_return_ns: length(&(held.start.max(return_ns)..held.end)),
-            worst_ns: waits.map(length).max().unwrap_or(0),
+            worst_ns: self.worst(outage, limit_ns).map_or(0, length),
+            controller_ns: None,
             threshold_ns: self.threshold_ns,
             timeline_us: Vec::new(),
         }

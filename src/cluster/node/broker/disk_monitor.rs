@@ -21,7 +21,7 @@ pub(super) struct DiskMonitor {
     data: Option<CompletionCounters>,
     journal: Option<CompletionCounters>,
     faults: Option<Arc<DiskFaults>>,
-    /// The I/O completion counter that is reported while a sync delay is injected. Each poll of the
+    /// The I/O completion counter that is reported while a slow disk is emulated. Each poll of the
     /// counters increments it, so that the slow disk always shows progress and is not taken for
     /// hung.
     emulated_completions: u64,
@@ -54,12 +54,12 @@ impl DiskMonitor {
         self.watch.observe(&self.activity, devices, pause)
     }
 
-    /// Returns the devices' completion counters. While a hang or a sync delay is injected, the
+    /// Returns the devices' completion counters. While a hang or a slow disk is emulated, the
     /// counters are emulated too, because the real devices do not show the fault.
     fn completions(&mut self) -> DeviceCompletions {
         match &self.faults {
             Some(faults) if faults.is_hung() => DeviceCompletions::default(),
-            Some(faults) if faults.sync_delay().is_some() => {
+            Some(faults) if faults.sync_delay().is_some() || faults.is_throttled() => {
                 self.emulated_completions += 1;
                 let count = Some(self.emulated_completions);
                 DeviceCompletions { data: count, journal: count }

@@ -3,8 +3,8 @@
 //!
 //! The commands are `disk none`, `disk full`, `disk write-error`, `disk sync-error`, `disk hung`,
 //! `disk hung-device` (which lets writes into the page cache through), `disk slow-sync MICROS`,
-//! `bucket none`, `bucket down`, `bucket errors` and `bucket slow MICROS`. A bucket command ends
-//! with the bucket's zone, if it has one.
+//! `disk slow-write MICROS_PER_MB`, `bucket none`, `bucket down`, `bucket errors` and
+//! `bucket slow MICROS`. A bucket command ends with the bucket's zone, if it has one.
 
 use std::io::{self, Write as _};
 use std::sync::Arc;
@@ -42,6 +42,7 @@ fn apply_command(line: &str, switches: &Switches) -> Option<()> {
         ["disk", "none"] => {
             disk.set(DiskFault::None);
             disk.slow_down(Duration::ZERO);
+            disk.throttle(Duration::ZERO);
             disk.set_hung(false);
         }
         ["disk", "hung"] => disk.set_hung(true),
@@ -50,6 +51,7 @@ fn apply_command(line: &str, switches: &Switches) -> Option<()> {
         ["disk", "write-error"] => disk.set(DiskFault::WriteError),
         ["disk", "sync-error"] => disk.set(DiskFault::SyncError),
         ["disk", "slow-sync", by] => disk.slow_down(micros(by)?),
+        ["disk", "slow-write", per_mb] => disk.throttle(micros(per_mb)?),
         ["bucket", how @ ..] => {
             let (fault, zone) = match how {
                 ["none", zone @ ..] => (None, zone),

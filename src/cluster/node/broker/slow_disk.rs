@@ -1,4 +1,4 @@
-//! Emulates slow syncs and a hung disk by delaying write completions.
+//! Emulates slow syncs, slow writes and a hung disk by delaying write completions.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,7 +18,8 @@ pub(super) struct Completion {
 /// A shard's queue of delayed completions.
 pub(super) struct SlowDisk {
     faults: Arc<DiskFaults>,
-    held: VecDeque<Completion>,
+    /// Each completion, with the time at which a throttled disk will have written it.
+    held: VecDeque<(Completion, Option<MonotonicTime>)>,
 }
 
 impl SlowDisk {
@@ -28,12 +29,14 @@ impl SlowDisk {
 
     /// Queues a completion, or returns it if it needs no delay. Completions keep their order.
     pub(super) fn hold(&mut self, completion: Completion) -> Option<Completion> {
+        let written_at = self.faults.written_at();
+        let is_healthy = written_at.is_none() && !self.faults.is_hung();
         match self.faults.sync_delay() {
-            None if self.held.is_empty() && !self.faults.is_hung() => Some(completion),
+            None if self.held.is_empty() && is_healthy => Some(completion),
             delay => {
                 let at = completion.completed.plus(delay.unwrap_or_default());
-                let at = self.held.back().map_or(at, |last| at.max(last.completed));
-                self.held.push_back(Completion { completed: at, ..completion });
+                let at = self.held.back().map_or(at, |(last, _)| at.max(last.completed));
+                self.held.push_back((Completion { completed: at, ..completion }, written_at));
                 None
             }
         }
@@ -41,17 +44,18 @@ impl SlowDisk {
 
     /// When the next completion is due.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        self.held.front().map(|completion| completion.completed)
+        self.held.front().map(|(completion, _)| completion.completed)
     }
 
     /// Removes the next completion if it is due.
     pub(super) fn due(&mut self, now: MonotonicTime) -> Option<Completion> {
-        let next = self.held.front_mut().filter(|completion| completion.completed <= now)?;
-        if self.faults.is_hung() {
-            next.completed = now.plus(DiskFaults::HUNG_POLL);
+        let (next, written_at) = self.held.front_mut().filter(|(next, _)| next.completed <= now)?;
+        let hang = self.faults.is_hung().then_some(DiskFaults::HUNG_POLL);
+        if let Some(wait) = hang.or_else(|| self.faults.write_wait(*written_at, now)) {
+            next.completed = now.plus(wait);
             return None;
         }
-        self.held.pop_front()
+        self.held.pop_front().map(|(completion, _)| completion)
     }
 }
 
@@ -69,6 +73,23 @@ mod tests {
     fn due(slow: &mut SlowDisk, now: u64) -> Option<(u64, u64)> {
         let completion = slow.due(MonotonicTime(now))?;
         Some((completion.operation.0, completion.completed.0))
+    }
+
+    #[test]
+    fn throttled_writes_complete_one_after_another_and_at_once_when_the_throttling_ends() {
+        let faults = Arc::new(DiskFaults::default());
+        let mut slow = SlowDisk::new(faults.clone());
+        faults.throttle(Duration::from_millis(1));
+        for (number, bytes) in [(1, 3_000), (2, 2_000), (3, 1 << 30)] {
+            faults.queue_write(bytes, MonotonicTime(10));
+            assert!(slow.hold(completion(number, 10)).is_none());
+        }
+        let done = [3_009, 3_010, 5_009, 5_010, 6_000].map(|now| due(&mut slow, now));
+        assert_eq!(done, [None, Some((1, 3_010)), None, Some((2, 5_010)), None]);
+        faults.throttle(Duration::ZERO);
+        let poll = MonotonicTime(6_000).plus(DiskFaults::HUNG_POLL);
+        assert_eq!(due(&mut slow, poll.0), Some((3, poll.0)));
+        assert!(slow.hold(completion(4, poll.0)).is_some());
     }
 
     #[test]

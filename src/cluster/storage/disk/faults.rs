@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 use std::{io, thread};
 
-use crate::kafka::types::Sync;
+use crate::kafka::types::{MonotonicTime, Sync};
 use crate::runtime::engine::Write;
+use crate::runtime::measure::clock;
 
 /// An error that is injected into disk operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +31,10 @@ const FAULTS: [DiskFault; 4] =
 pub struct DiskFaults {
     fault: AtomicU8,
     sync_delay_us: AtomicU64,
+    /// The time that a throttled disk needs for each MB, or 0 if it is not throttled.
+    write_us_per_mb: AtomicU64,
+    /// The time at which a throttled disk will have written everything that was submitted.
+    written_at_ns: AtomicU64,
     is_hung: AtomicBool,
     /// Whether a hang spares the writes into the page cache.
     spares_page_cache: AtomicBool,
@@ -57,6 +62,42 @@ impl DiskFaults {
         (us > 0).then(|| Duration::from_micros(us))
     }
 
+    /// Lets the disk take `per_mb` for each MB from now on. Zero ends the throttling, and with it the
+    /// wait of every write.
+    pub(crate) fn throttle(&self, per_mb: Duration) {
+        let us = u64::try_from(per_mb.as_micros()).unwrap_or(u64::MAX);
+        self.write_us_per_mb.store(us, Ordering::Relaxed);
+        self.written_at_ns.store(0, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.write_us_per_mb.load(Ordering::Relaxed) > 0
+    }
+
+    /// Queues a write of `bytes` that is submitted at `now` behind the earlier writes of all shards.
+    pub(crate) fn queue_write(&self, bytes: usize, now: MonotonicTime) {
+        let us_per_mb = self.write_us_per_mb.load(Ordering::Relaxed);
+        let takes_ns = us_per_mb.saturating_mul(bytes as u64) / 1_000;
+        self.written_at_ns.fetch_max(now.0, Ordering::Relaxed);
+        self.written_at_ns.fetch_add(takes_ns, Ordering::Relaxed);
+    }
+
+    /// Returns the time at which the writes that are queued now complete, if the disk is throttled.
+    pub(crate) fn written_at(&self) -> Option<MonotonicTime> {
+        self.is_throttled().then(|| MonotonicTime(self.written_at_ns.load(Ordering::Relaxed)))
+    }
+
+    /// Returns how long a write that completes at `written_at` waits at `now` before it checks again
+    /// whether the disk is still throttled. Returns `None` if the write is complete.
+    pub(crate) fn write_wait(
+        &self,
+        written_at: Option<MonotonicTime>,
+        now: MonotonicTime,
+    ) -> Option<Duration> {
+        let written_at = written_at.filter(|at| *at > now && self.is_throttled())?;
+        Some(written_at.since(now).min(DiskFaults::HUNG_POLL))
+    }
+
     /// Starts or ends a hang, during which no commit completes.
     pub(crate) fn set_hung(&self, is_hung: bool) {
         self.spares_page_cache.store(false, Ordering::Relaxed);
@@ -79,10 +120,14 @@ impl DiskFaults {
     }
 
     /// Blocks the calling thread for as long as the injected faults delay a write on it: for the
-    /// sync delay if `is_synced`, and until any hang ends.
+    /// sync delay if `is_synced`, until a throttled disk has written it, and until any hang ends.
     pub(in crate::cluster::storage) fn block(&self, is_synced: bool) {
         if let Some(delay) = self.sync_delay().filter(|_| is_synced) {
             thread::sleep(delay);
+        }
+        let written_at = self.written_at();
+        while let Some(wait) = self.write_wait(written_at, clock::now()) {
+            thread::sleep(wait);
         }
         while self.is_hung() {
             thread::sleep(DiskFaults::HUNG_POLL);

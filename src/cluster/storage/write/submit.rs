@@ -51,6 +51,10 @@ pub(in crate::cluster::storage) fn submit(
     if let Some(refusal) = faults.and_then(|faults| faults.refusal(&write)) {
         return Err(refusal);
     }
+    if let Some(faults) = faults.filter(|faults| faults.is_throttled()) {
+        let bytes = write.data.len() + more.iter().map(Bytes::len).sum::<usize>();
+        faults.queue_write(bytes, io.now());
+    }
     let reaches_device = is_direct || is_synced;
     let is_spared = !reaches_device && faults.is_some_and(DiskFaults::spares_page_cache);
     if is_spared {

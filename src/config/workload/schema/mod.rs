@@ -71,7 +71,11 @@ fn faults() -> Value {
             above_zero(),
         ),
         ("for", "How long each occurrence lasts; by default, until the load ends.", above_zero()),
-        ("by", "The added latency, for delay, slow-sync and bucket-slow.", above_zero()),
+        (
+            "by",
+            "The added latency, for delay, slow-sync and bucket-slow, or the time per MB, for slow-write.",
+            above_zero(),
+        ),
         ("to", to, json!({ "type": "integer", "minimum": 0, "maximum": 64 })),
     ];
     several(keys.into(), &["kind", "target", "at"])

@@ -61,7 +61,8 @@ fn the_schema_has_the_reader_s_keys() {
 fn a_fault_needs_what_the_schema_requires_and_may_be_of_each_kind() {
     let schema = &json_schema()["properties"]["fault"]["items"];
     let fault = |leave_out: &str, kind: &str| {
-        let amount = matches!(kind, "slow-sync" | "bucket-slow" | "delay").then_some(("by", "1ms"));
+        let amount = matches!(kind, "slow-sync" | "slow-write" | "bucket-slow" | "delay")
+            .then_some(("by", "1ms"));
         let target = match kind {
             "cut" | "delay" => "leader -> all",
             "cut-heartbeats" => "follower -> active-controller",

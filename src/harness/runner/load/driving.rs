@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::assignment::assignment;
-use super::long_outage::{LongOutage, lead_from_one_broker};
+use super::long_outage::{LongOutage, place_leaders, start_ahead};
 use super::subscribers::Subscribers;
 use super::{BlockRun, Run};
 use crate::config::workload::{ConsumerThread, Group, Load, Partitioner};
@@ -85,7 +85,7 @@ impl BlockRun<'_, '_> {
             spec.assignment = assignment(&workload.cluster, are_apart);
             self.await_unfenced(spec.assignment.len());
             if self.method().follows_long_outage {
-                lead_from_one_broker(&mut spec);
+                place_leaders(&mut spec, &workload.faults);
             }
         }
         (spec, controls)
@@ -178,10 +178,12 @@ impl BlockRun<'_, '_> {
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
         {
-            let experiment = (workload, group);
+            let adjusted =
+                if method.follows_long_outage { start_ahead(cluster, workload)? } else { None };
+            let experiment = (adjusted.as_ref().unwrap_or(workload), group);
             let Run { deployment, stop, progress, slices, .. } = &mut *self.run;
             if let Deployment::Managed { launch, .. } = deployment {
-                let (leader, controls, executable) =
+                let (bootstrap, controls, executable) =
                     (cluster.bootstrap(), &controls, &launch.executable);
                 let mut drive = |stop: &AtomicBool| {
                     let (load, jitter) = ((spec, controls), method.fault_jitter);
@@ -192,7 +194,8 @@ impl BlockRun<'_, '_> {
                 };
                 let driven = {
                     let is_capped = &slices.cap_check();
-                    LongOutage { workload, spec, controls, leader, stop, is_capped }.beside(drive)
+                    LongOutage { workload, spec, controls, bootstrap, stop, is_capped }
+                        .beside(drive)
                 };
                 slices.check_cap();
                 return driven;

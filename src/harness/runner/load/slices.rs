@@ -102,10 +102,9 @@ pub(crate) struct Method {
     /// ISR confirmation (KIP-966), whatever its cell specifies. The cells then do not differ, which
     /// makes the comparison a null (A/A) test.
     pub(crate) keeps_all_rules: bool,
-    /// Whether the workload's faults are one long pause of followers, which the harness follows with
-    /// light `acks=all` clients. One broker then leads all partitions, and the load ends as soon as
-    /// the cluster has recovered. The replicas are not read back, since that would take as long as
-    /// the outage.
+    /// Whether the workload's faults are one long outage, which the harness follows with light
+    /// `acks=all` clients. The load ends as soon as the cluster has recovered. The replicas are not
+    /// read back, since that would take as long as the outage.
     pub(crate) follows_long_outage: bool,
 }
 

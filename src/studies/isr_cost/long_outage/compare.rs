@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::incident::Incident;
 use super::plan::{Gate, SHORT_ONLY_KEYS};
 use super::stored::{LongClient, LongOutage};
 use super::summary::{megabytes_per_s, seconds};
@@ -29,7 +30,9 @@ impl LongOutage {
     /// Returns the name and the milliseconds of each time that mostly follows from the outage's
     /// length and the timeouts. Histories store the names.
     fn times_ms(&self) -> Vec<(String, f64)> {
-        let mut times = vec![("detection".to_owned(), self.detection_ms)];
+        let mut times = Vec::new();
+        times.extend(self.detection_ms.map(|ms| ("detection".to_owned(), ms)));
+        times.extend(self.downtime_ms.map(|ms| ("downtime".to_owned(), ms)));
         times.extend(self.catch_up_ms.map(|ms| ("catching up".to_owned(), ms)));
         for cost in &self.gate_costs {
             let client = cost.client.label();
@@ -45,8 +48,9 @@ impl LongOutage {
         times
     }
 
-    /// Returns all values, of which only the two that depend on the machine are judged. `plan` has
-    /// the flags that both measurements share.
+    /// Returns all values, of which only the two that depend on the machine are judged: the wait for
+    /// the controller and, after a freeze, the copying rate. After a restart, that rate includes the
+    /// broker's start. `plan` has the flags that both measurements share.
     pub(in crate::studies::isr_cost) fn single_values(&self, plan: &Plan) -> SingleValues {
         let mut settings = self.settings();
         settings.extend(plan.settings.clone());
@@ -60,26 +64,36 @@ impl LongOutage {
             value: (ms * 1e6).round(),
             is_judged,
         };
-        let mut values = vec![SingleValue {
+        let is_freeze = self.incident == Incident::Freeze;
+        let copying = self.copy_bytes_per_s.map(|bytes_per_s| SingleValue {
             name: COPYING_RATE.to_owned(),
             unit: Unit::RecordsPerSecond,
-            value: (self.copy_bytes_per_s / f64::from(self.record_bytes)).round().max(1.0),
-            is_judged: true,
-        }];
+            value: (bytes_per_s / f64::from(self.record_bytes)).round().max(1.0),
+            is_judged: is_freeze,
+        });
+        let mut values: Vec<SingleValue> = copying.into_iter().collect();
         let wait = self.controller_wait_ms;
-        values.extend(wait.map(|wait| time(CONTROLLER_WAIT.to_owned(), wait.shortest, true)));
+        // A slow follower leaves the ISR in some runs and not in others.
+        let is_judged = self.incident != Incident::SlowDisk;
+        values.extend(wait.map(|wait| time(CONTROLLER_WAIT.to_owned(), wait.shortest, is_judged)));
         values.extend(
             wait.map(|wait| time(format!("longest {CONTROLLER_WAIT}"), wait.longest, false)),
         );
         values.extend(self.times_ms().into_iter().map(|(name, ms)| time(name, ms, false)));
         // A history compares ratios, so it can hold only positive values.
         values.retain(|value| value.value > 0.0);
-        SingleValues { name: "long outage".to_owned(), settings, values }
+        let name = match self.incident {
+            Incident::Freeze => "long outage".to_owned(),
+            other => format!("long outage ({})", other.name()),
+        };
+        SingleValues { name, settings, values }
     }
 
     /// Returns each value's name and text.
     fn texts(&self) -> Vec<(String, String)> {
-        let mut texts = vec![(COPYING_RATE.to_owned(), megabytes_per_s(self.copy_bytes_per_s))];
+        let mut texts = Vec::new();
+        let rate = self.copy_bytes_per_s.map(megabytes_per_s);
+        texts.extend(rate.map(|rate| (COPYING_RATE.to_owned(), rate)));
         texts.extend(self.controller_wait_ms.map(|wait| {
             let ms = span([wait.shortest, wait.longest].into_iter());
             (CONTROLLER_WAIT.to_owned(), format!("{ms} ms"))
@@ -93,25 +107,34 @@ const COPYING_RATE: &str = "copying rate";
 /// Histories hold the shortest wait, which is one commit. The longest is one commit or two by chance.
 const CONTROLLER_WAIT: &str = "controller wait when followers rejoin";
 
-/// Gives the readers' wait and the copying rate of both runs, if both had a long outage.
+/// Gives the readers' wait and the copying rate of both runs, if both had the incident.
 pub(in crate::studies::isr_cost) fn headline(
     [base, new]: [Option<&LongOutage>; 2],
 ) -> Option<String> {
     let sides = [base?, new?];
     let [base_added, new_added] =
         sides.map(|side| Some(seconds(side.cost(LongClient::Acks1Reads)?.added_ms)));
-    let [base_rate, new_rate] = sides.map(|side| megabytes_per_s(side.copy_bytes_per_s));
+    let copying = match sides.map(|side| side.copy_bytes_per_s.map(megabytes_per_s)) {
+        [Some(base), Some(new)] if sides[0].incident == Incident::Freeze => {
+            format!(" The followers copy {base} in BASE and {new} in NEW.")
+        }
+        _ => String::new(),
+    };
     Some(format!(
-        "In the long outage, the min-ISR gate adds {} to acks=1 reads in BASE and {} in NEW. The \
-         followers copy {base_rate} in BASE and {new_rate} in NEW.",
-        base_added?, new_added?
+        "For the {}, the min-ISR gate adds {} to acks=1 reads in BASE and {} in NEW.{copying}",
+        sides[0].incident.noun(),
+        base_added?,
+        new_added?
     ))
 }
 
-/// Returns the values of two long outages side by side. The table is empty if neither run had one.
-pub(in crate::studies::isr_cost) fn table(sides: [Option<&LongOutage>; 2]) -> Table {
+/// Returns the values of `incident` in two runs side by side. The table is empty if neither had it.
+pub(in crate::studies::isr_cost) fn table(
+    incident: Incident,
+    sides: [Option<&LongOutage>; 2],
+) -> Table {
     let sides = sides.map(|side| side.map(LongOutage::texts).unwrap_or_default());
-    let mut table = Table::new(&["long outage"]).numbers(&["BASE", "NEW"]).with_note(
+    let mut table = Table::new(&[incident.noun()]).numbers(&["BASE", "NEW"]).with_note(
         "Each value is from one outage, and has no interval. The detection varies by about 2 s.",
     );
     let mut names: Vec<&String> = Vec::new();

@@ -1,7 +1,8 @@
-//! Computes the findings of the long outage from the results of its two runs.
+//! Computes the findings of an incident from the results of its runs.
 
 use std::time::Duration;
 
+use super::incident::Incident;
 use super::plan::LongPlan;
 use super::stored::{Extremes, GateCost, LongClient, LongOutage};
 use crate::analysis::results::outages::long::LongOutageDetails;
@@ -19,6 +20,9 @@ use crate::studies::shared::system::System;
 /// The seconds at the start of the load that do not count towards its healthy latency, because the
 /// first appends create the logs.
 const STARTING_S: u64 = 2;
+
+/// The shortest time that catching up can be seen to take, because the ISRs are polled.
+const CATCH_UP_NS_MIN: u64 = 50_000_000;
 
 /// Why a run of the long outage gave no values.
 #[derive(Clone, Debug, PartialEq)]
@@ -71,9 +75,31 @@ impl<'a> Event<'a> {
         if event.outage.machine_paused {
             return Err(Unusable::MachinePaused);
         }
-        match event.details.detection_ns {
-            Some(_) => Ok(event),
-            None => Err(other("the stopped followers never left the ISR, so the gate did not act")),
+        if event.details.detection_ns.is_none() && plan.incident != Incident::SlowDisk {
+            let subject = plan.incident.subject(plan.faulty_brokers());
+            return Err(other(&format!("{subject} failed, but never left the ISR")));
+        }
+        Ok(event)
+    }
+
+    /// Returns whether the min-ISR gate of `plan` closed in this run.
+    pub(crate) fn fell_below_min_isr(self, plan: &LongPlan) -> bool {
+        self.details.smallest_isr.is_some_and(|size| size < plan.min_isr as usize)
+    }
+
+    /// Returns the nanoseconds from the start of the outage until the brokers' return.
+    pub(super) fn away_ns(self) -> u64 {
+        self.details.away_ns(self.outage.fault_ns)
+    }
+
+    /// Returns the nanoseconds from the return until the followers had caught up. After a freeze, the
+    /// readers wait for the followers and so show that time. Otherwise they may not wait at all.
+    fn catch_up_ns(self, incident: Incident) -> u64 {
+        let LongOutageDetails { late_after_return_ns, incomplete_after_return_ns, .. } =
+            *self.details;
+        match incident {
+            Incident::Freeze => late_after_return_ns,
+            _ => late_after_return_ns.max(incomplete_after_return_ns).max(CATCH_UP_NS_MIN),
         }
     }
 
@@ -93,13 +119,13 @@ impl<'a> Event<'a> {
 
     /// Returns the rate at which records reached the readers after the followers' return, as a
     /// multiple of the load. Under the min-ISR gate, a record is read once a follower has copied it.
-    fn copy_speed(self, records_per_s: f64) -> f64 {
+    fn copy_speed(self, incident: Incident, records_per_s: f64) -> f64 {
         let seconds = |ns: u64| ns as f64 / 1e9;
-        let (start_s, fault_s) = (self.outage.at_us as f64 / 1e6, seconds(self.outage.fault_ns));
+        let (start_s, fault_s) = (self.outage.at_us as f64 / 1e6, seconds(self.away_ns()));
         // Each pair is the seconds of load that were read, and the seconds that this took.
         let (read_s, took_s) = match &self.outage.reads {
             Some(reads) if self.outage.recovered => {
-                let took_s = seconds(self.details.late_after_return_ns);
+                let took_s = seconds(self.catch_up_ns(incident));
                 (fault_s + took_s - seconds(reads.threshold_ns), took_s)
             }
             _ => (
@@ -133,7 +159,7 @@ pub(in crate::studies::isr_cost) fn copying_doubt(result: &RunResult) -> Option<
     Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))
 }
 
-/// Says that the load was not sustained before the pause, and names a rate that leaves the
+/// Says that the load was not sustained before the outage, and names a rate that leaves the
 /// followers as much again for catching up.
 fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
     let wanted = plan.load.bytes_per_s;
@@ -145,7 +171,7 @@ fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
         _ => "",
     };
     format!(
-        "only {} MB/s of {} MB/s reached the readers before any follower stopped{cold_start}{}",
+        "only {} MB/s of {} MB/s reached the readers before the outage{cold_start}{}",
         megabytes(sustained),
         wanted / 1e6,
         rate_advice(plan, advised)
@@ -168,14 +194,17 @@ fn megabytes(bytes: f64) -> f64 {
     f64::from(two_digits(bytes / 1e3)) / 1e3
 }
 
-/// Returns the findings from the outages `with` and `without` the min-ISR gate. `workload` is that
-/// of either run.
+/// Returns the findings from the outages `with` and `without` the min-ISR gate. `without` is
+/// `None` if the gate never closed. `workload` is that of either run.
 pub(crate) fn of(
     plan: &LongPlan,
     workload: &Workload,
-    [with, without]: [Event<'_>; 2],
+    with: Event<'_>,
+    without: Option<Event<'_>>,
 ) -> LongOutage {
-    let load = plan.load;
+    let (load, incident, below_min_isr) = (plan.load, plan.incident, without.is_some());
+    assert_eq!(below_min_isr, with.fell_below_min_isr(plan), "a closed gate needs a second run");
+    let without = without.unwrap_or(with);
     let cost = |client: LongClient| {
         let (with, without) = (with.hold_up(client)?, without.hold_up(client)?);
         Some(GateCost {
@@ -185,16 +214,24 @@ pub(crate) fn of(
             added_ms: ((ms(with.worst_ns) - ms(without.worst_ns)) * 1e3).round() / 1e3,
             late_with_ms: ms(with.late_ns()),
             late_without_ms: ms(without.late_ns()),
+            controller_ms: with.controller_ns.map(ms),
         })
     };
-    let is_measured =
-        |client: &LongClient| load.system != System::Kafka || client.accepts_stand_in();
+    let is_measured = |client: &LongClient| {
+        load.system != System::Kafka || !below_min_isr || client.accepts_stand_in()
+    };
     let extremes = |(shortest, longest)| Extremes { shortest: ms(shortest), longest: ms(longest) };
     let whole_ms = |time: Duration| time.as_millis() as u64;
-    let copy_speed = with.copy_speed(load.bytes_per_s / f64::from(load.record_bytes));
+    let copy_speed = with.copy_speed(incident, load.bytes_per_s / f64::from(load.record_bytes));
+    // A slow disk has written an unknown part of its backlog by the end of the outage.
+    let shows_copying = incident != Incident::SlowDisk && (below_min_isr || with.has_recovered());
     LongOutage {
+        incident,
+        below_min_isr,
+        downtime_ms: with.details.downtime_ns.map(ms),
+        controller_linger_ms: Some(whole_ms(workload.cluster.metadata_append_linger)),
         outage_ms: whole_ms(load.outage),
-        followers: plan.paused_followers(),
+        followers: plan.faulty_brokers(),
         rate_bytes_per_s: load.bytes_per_s,
         partitions: load.partitions,
         record_bytes: load.record_bytes,
@@ -203,9 +240,9 @@ pub(crate) fn of(
         session_timeout_ms: whole_ms(workload.cluster.session_timeout),
         lag_limit_ms: whole_ms(workload.cluster.replica_lag_time_max),
         request_timeout_ms: whole_ms(workload.load.request_timeout),
-        detection_ms: ms(without.details.detection_ns.unwrap_or(0)),
-        catch_up_ms: with.has_recovered().then(|| ms(with.details.late_after_return_ns)),
-        copy_bytes_per_s: (copy_speed * load.bytes_per_s).round(),
+        detection_ms: without.details.detection_ns.map(ms),
+        catch_up_ms: with.has_recovered().then(|| ms(with.catch_up_ns(incident))),
+        copy_bytes_per_s: shows_copying.then(|| (copy_speed * load.bytes_per_s).round()),
         controller_wait_ms: with.details.rejoin_waits_ns.map(extremes),
         gate_costs: LongClient::ALL.into_iter().filter(is_measured).filter_map(cost).collect(),
         recovered_without: without.has_recovered(),

@@ -1,12 +1,14 @@
-//! The long outage of `isr-cost`: followers stop for many seconds under Kafka's default timeouts and
-//! released rules, while the user's load runs. The outage is measured once with the min-ISR gate and
-//! once without it.
+//! The long outage of `isr-cost`: brokers fail for many seconds under Kafka's default timeouts and
+//! released rules, while the user's load runs. Each [`incident`] is measured with the min-ISR gate
+//! and, if the ISR fell below min ISR, once more without it.
 //!
-//! [`plan`] writes the two workloads, and [`findings`] computes a [`stored::LongOutage`] from their
-//! results. The other files present it.
+//! [`plan`] writes an incident's workloads, and [`findings`] computes a [`stored::LongOutage`] from
+//! their results. The other files present it.
 
 pub(super) mod compare;
 pub(crate) mod findings;
+pub(super) mod headline;
+pub(crate) mod incident;
 pub(super) mod picture;
 pub(crate) mod plan;
 pub(crate) mod stored;

@@ -1,4 +1,4 @@
-//! Plans the cluster, the load and the pause of the long outage.
+//! Plans the cluster, the load and the faults of one incident.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use toml::{Table, Value};
 
+use super::incident::Incident;
 use crate::config::ConfigError;
 use crate::config::setup::producers::JAVA_LINGER;
 use crate::config::units::{show_duration, show_size};
@@ -22,13 +23,19 @@ use crate::studies::shared::settings;
 use crate::studies::shared::system::System;
 use crate::studies::shared::workloads::BATCH_BYTES;
 
-/// The allowed lengths of the outage. The shortest outlasts Kafka's session timeout by
-/// [`BELOW_MIN_ISR_MIN`].
+/// The allowed lengths of the outage. The shortest outlasts the latest detection under Kafka's
+/// session timeout by [`BELOW_MIN_ISR_MIN`].
 pub(crate) const LENGTHS: RangeInclusive<Duration> =
     Duration::from_secs(12)..=Duration::from_secs(300);
 /// The time by which the outage must outlast its detection for the min-ISR gate to act.
-const BELOW_MIN_ISR_MIN: Duration = Duration::from_secs(3);
-/// The load before the pause, which shows whether the rate is sustained. Kafka gets longer, so that
+const BELOW_MIN_ISR_MIN: Duration = Duration::from_millis(1_500);
+/// The number of times per session timeout that a controller looks for expired sessions.
+const SESSION_CHECKS: u32 = 8;
+/// The broker that restarts, crashes or has a slow disk. Clients get their metadata from broker 1.
+const FAULTY_BROKER: &str = "broker-2";
+/// The speed of a slow disk as a fraction of the load.
+const SLOW_DISK_FRACTION: f64 = 0.2;
+/// The load before the outage, which shows whether the rate is sustained. Kafka gets longer, so that
 /// its JVMs have compiled the request path.
 const LEAD: Duration = Duration::from_secs(5);
 const KAFKA_LEAD: Duration = Duration::from_secs(15);
@@ -63,10 +70,11 @@ pub(crate) enum Gate {
 impl Gate {
     pub(crate) const BOTH: [Gate; 2] = [Gate::With, Gate::Without];
 
-    pub(crate) fn workload_name(self) -> &'static str {
-        match self {
-            Gate::With => "isr-cost-long-outage",
-            Gate::Without => "isr-cost-long-outage-no-gate",
+    pub(crate) fn workload_name(self, incident: Incident) -> String {
+        let gate = if self == Gate::With { "" } else { "-no-gate" };
+        match incident {
+            Incident::Freeze => format!("isr-cost-long-outage{gate}"),
+            _ => format!("isr-cost-long-outage-{}{gate}", incident.name()),
         }
     }
 
@@ -88,10 +96,11 @@ pub(crate) struct Threads {
 
 #[derive(Clone, Debug)]
 pub(crate) struct LongPlan {
+    pub(crate) incident: Incident,
     pub(crate) load: LongChoices,
     pub(crate) mode: DurabilityMode,
     pub(crate) replication_factor: u32,
-    min_isr: u32,
+    pub(super) min_isr: u32,
     is_null_test: bool,
     threads: Threads,
     /// The keys of `[cluster]` and `[load]` that the flags set.
@@ -99,29 +108,33 @@ pub(crate) struct LongPlan {
 }
 
 impl LongPlan {
-    /// Creates the plan, or says why the min-ISR gate cannot act with these flags.
+    /// Creates the plan, or says why `incident` cannot be measured with these flags.
     pub(crate) fn new(
+        incident: Incident,
         choices: &Choices,
         load: LongChoices,
         threads: Threads,
     ) -> Result<LongPlan, String> {
-        if choices.min_isr <= 1 {
+        if choices.replication_factor <= 1 {
+            return Err("a single replica has no follower".to_owned());
+        }
+        if incident == Incident::Freeze && choices.min_isr <= 1 {
             return Err("the min-ISR gate cannot act with min ISR 1".to_owned());
         }
         let mut settings = choices.settings_with_controller();
         settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
         let session = settings::duration(&settings, "session_timeout");
         let session = session.unwrap_or(Cluster::session_timeout().default);
-        // A leader removes a follower after 1.5 lag limits even if the session has not expired.
-        let detection = session.min(Cluster::replica_lag_time_max().default * 3 / 2);
-        if load.outage < detection + BELOW_MIN_ISR_MIN {
+        if let Some(least) = least_outage(incident, session).filter(|least| load.outage < *least) {
             return Err(format!(
-                "with a session timeout of {}, the min-ISR gate needs a --long-outage of at least {}",
+                "with a session timeout of {}, a {} needs a --long-outage of at least {}",
                 show_duration(session),
-                show_duration(detection + BELOW_MIN_ISR_MIN)
+                incident.noun(),
+                show_duration(least)
             ));
         }
         Ok(LongPlan {
+            incident,
             load,
             mode: choices.modes.first().copied().unwrap_or(DurabilityMode::Fsync),
             replication_factor: choices.replication_factor,
@@ -132,9 +145,20 @@ impl LongPlan {
         })
     }
 
-    /// Returns how many followers must stop for the ISR to fall below min ISR.
-    pub(crate) fn paused_followers(&self) -> u32 {
-        self.replication_factor - self.min_isr + 1
+    /// Returns how many brokers the incident affects. A freeze takes the ISR below min ISR.
+    pub(crate) fn faulty_brokers(&self) -> u32 {
+        match self.incident {
+            Incident::Freeze => self.replication_factor - self.min_isr + 1,
+            _ => 1,
+        }
+    }
+
+    /// Returns whether the ISR is expected to fall below min ISR, so that a second run is needed. A
+    /// slow follower stays in the ISR for at least the lag limit.
+    pub(crate) fn expects_gate(&self) -> bool {
+        let leaves_isr = self.incident != Incident::SlowDisk
+            || self.load.outage > Cluster::replica_lag_time_max().default;
+        leaves_isr && self.replication_factor - self.faulty_brokers() < self.min_isr
     }
 
     fn records_per_s(&self) -> i64 {
@@ -184,10 +208,10 @@ impl LongPlan {
             record_bytes = [record_bytes]
             system = [system]
         };
-        let mut document = workload_tables(gate.workload_name(), &keys, matrix);
+        let mut document = workload_tables(&gate.workload_name(self.incident), &keys, matrix);
         document.insert("election".to_owned(), toml::toml! { compat = "kafka-4.2" }.into());
-        let pauses = vec![self.pause(); self.paused_followers() as usize];
-        document.insert("fault".to_owned(), pauses.into());
+        let faults = vec![self.fault(); self.faulty_brokers() as usize];
+        document.insert("fault".to_owned(), faults.into());
         Workload::from_text(Path::new("isr-cost"), &document.to_string())
     }
 
@@ -218,10 +242,8 @@ impl LongPlan {
         if batch_bytes > Cluster::message_bytes_max().default as u64 {
             keys.insert("message_bytes_max", show_size(batch_bytes));
         }
-        if system == System::Kafka {
-            let linger = KAFKA_CONTROLLER.into_iter().filter(|(key, _)| *key == LINGER_KEY);
-            keys.extend(linger.map(|(key, value)| (key, value.to_owned())));
-        }
+        let linger = KAFKA_CONTROLLER.into_iter().filter(|(key, _)| *key == LINGER_KEY);
+        keys.extend(linger.map(|(key, value)| (key, value.to_owned())));
         keys
     }
 
@@ -237,14 +259,38 @@ impl LongPlan {
         }
     }
 
-    fn pause(&self) -> Value {
-        let fields = [
-            ("kind", "pause".to_owned()),
-            ("target", "follower".to_owned()),
+    fn fault(&self) -> Value {
+        let (kind, target) = match self.incident {
+            Incident::Freeze => ("pause", "follower"),
+            Incident::Restart => ("stop", FAULTY_BROKER),
+            Incident::Crash => ("kill", FAULTY_BROKER),
+            Incident::SlowDisk => ("slow-write", FAULTY_BROKER),
+        };
+        let mut fields = vec![
+            ("kind", kind.to_owned()),
+            ("target", target.to_owned()),
             ("at", format!("{}ms", self.lead().as_millis())),
             ("for", format!("{}ms", self.load.outage.as_millis())),
         ];
+        if self.incident == Incident::SlowDisk {
+            // Every broker has a replica of every partition, and so writes the whole load.
+            let us_per_mb = 1e12 / (SLOW_DISK_FRACTION * self.load.bytes_per_s);
+            fields.push(("by", format!("{}us", us_per_mb.ceil())));
+        }
         let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
         Value::Table(fields.collect::<Table>())
     }
+}
+
+/// Returns the shortest outage, in whole seconds, that outlasts the latest detection of `incident`
+/// under the timeout `session`. Returns `None` if the incident does not depend on that timeout.
+fn least_outage(incident: Incident, session: Duration) -> Option<Duration> {
+    let fenced = session + session / SESSION_CHECKS;
+    let detection = match incident {
+        // A leader removes a follower after 1.5 lag limits even if the session has not expired.
+        Incident::Freeze => fenced.min(Cluster::replica_lag_time_max().default * 3 / 2),
+        Incident::Crash => fenced,
+        Incident::Restart | Incident::SlowDisk => return None,
+    };
+    Some(Duration::from_secs((detection + BELOW_MIN_ISR_MIN).as_secs_f64().ceil() as u64))
 }

@@ -3,19 +3,32 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::incident::Incident;
 use crate::analysis::results::rule_costs::Client;
 use crate::studies::shared::system::System;
 
-/// What the min-ISR gate costs when followers stop for many seconds under load.
+/// What the min-ISR gate costs when brokers fail for many seconds under load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct LongOutage {
-    /// The milliseconds for which the followers were stopped.
+    /// What happened to the brokers.
+    #[serde(default)]
+    pub(in crate::studies::isr_cost) incident: Incident,
+    /// Whether an ISR fell below min ISR. If not, the gate never acted, and one run supplied the
+    /// values both with and without it.
+    #[serde(default = "always")]
+    pub(in crate::studies::isr_cost) below_min_isr: bool,
+    /// The planned length of the outage, in milliseconds.
     pub(super) outage_ms: u64,
-    /// The number of followers that were stopped.
+    /// The milliseconds from the signal until a restarted broker was unfenced, with the gate. Null
+    /// if no broker was restarted.
+    #[serde(default)]
+    pub(super) downtime_ms: Option<f64>,
+    /// The number of brokers that the incident affected.
     pub(super) followers: u32,
     /// The `acks=1` load, counting each record's value once.
     pub(super) rate_bytes_per_s: f64,
-    /// The partitions of that load, all of which one broker led.
+    /// The partitions of that load. One broker led all of them in a freeze. In the other incidents,
+    /// their leaders were spread over all brokers.
     pub(super) partitions: u32,
     /// The size of a record's value.
     pub(super) record_bytes: u32,
@@ -29,19 +42,27 @@ pub(crate) struct LongOutage {
     pub(super) lag_limit_ms: u64,
     /// The producers' `request.timeout.ms`.
     pub(super) request_timeout_ms: u64,
-    /// The milliseconds until the stopped followers had left the ISRs in the run without the gate.
+    /// The controller's append linger, in milliseconds. Earlier releases did not store it.
+    #[serde(default)]
+    pub(super) controller_linger_ms: Option<u64>,
+    /// The milliseconds until the affected brokers had left the ISRs in the run without the gate.
     /// Every cost counts from this change, since no wait with the gate depends on the detection.
-    pub(super) detection_ms: f64,
+    /// Null if a broker with a slow disk stayed in the ISRs.
+    pub(super) detection_ms: Option<f64>,
     /// The milliseconds from the followers' return until the latency of `acks=1` reads was back to
-    /// normal, with the gate. Null if the load ended before that.
+    /// normal, with the gate. Except in a freeze, the ISRs had to be complete too. Null if the load
+    /// ended before that.
     pub(super) catch_up_ms: Option<f64>,
     /// The rate at which each follower copied during that time, as the readers saw it, in the unit
-    /// of `rate_bytes_per_s`.
-    pub(super) copy_bytes_per_s: f64,
-    /// How long the leader waited for the controller when the followers rejoined. Null on Kafka.
+    /// of `rate_bytes_per_s`. Null for a slow disk, and if a broker that the readers did not wait
+    /// for never rejoined the ISRs.
+    pub(super) copy_bytes_per_s: Option<f64>,
+    /// How long the leaders waited for the controller when the followers rejoined. Null on Kafka, and
+    /// if no follower rejoined.
     pub(super) controller_wait_ms: Option<Extremes>,
-    /// One entry for each client. On Kafka, `acks-all-writes` and `acks-all-reads` are left out,
-    /// because min ISR 1 also accepts the writes that a broker without the gate refuses.
+    /// One entry for each client. On Kafka, `acks-all-writes` and `acks-all-reads` are left out if
+    /// the ISR fell below min ISR, because min ISR 1 also accepts the writes that a broker without
+    /// the gate refuses.
     pub(super) gate_costs: Vec<GateCost>,
     /// Whether the run without the gate lasted until the cluster had recovered. If not, its values
     /// are lower bounds. So are the values with the gate if `catch_up_ms` is null.
@@ -53,6 +74,11 @@ pub(crate) struct LongOutage {
     pub(super) healthy_acks_1_ms: Option<f64>,
     /// The median latency of the light `acks=all` producer's writes before the outage.
     pub(super) healthy_acks_all_ms: Option<f64>,
+}
+
+/// Earlier releases stored only a freeze, which always takes the ISR below min ISR.
+fn always() -> bool {
+    true
 }
 
 /// The range of a time over the partitions, in milliseconds.
@@ -78,6 +104,10 @@ pub(super) struct GateCost {
     pub(super) late_with_ms: f64,
     /// The total time for which the client's records were late without the gate.
     pub(super) late_without_ms: f64,
+    /// The part of `with_ms` during which the controller was committing an election or an ISR
+    /// change. Null on Kafka, and in the results of earlier releases.
+    #[serde(default)]
+    pub(super) controller_ms: Option<f64>,
 }
 
 /// A producer, a consumer of its records, or the `acks=all` producer's writes to a second topic with
@@ -131,9 +161,9 @@ impl LongOutage {
     }
 
     /// Returns the seconds of catching up that each second of outage causes, or `None` if the
-    /// followers copy no faster than the load.
+    /// followers are not known to copy faster than the load.
     pub(super) fn catch_up_per_s(&self) -> Option<f64> {
-        let spare = self.copy_bytes_per_s - self.rate_bytes_per_s;
+        let spare = self.copy_bytes_per_s? - self.rate_bytes_per_s;
         (spare > 0.0).then(|| self.rate_bytes_per_s / spare)
     }
 }

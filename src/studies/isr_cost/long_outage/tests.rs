@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use super::findings::{self, Event, Unusable};
+use super::headline;
+use super::incident::Incident;
 use super::plan::{Gate, LongChoices, LongPlan, Threads};
 use super::stored::{LongClient, LongOutage};
 use crate::analysis::results::folder;
@@ -10,10 +12,11 @@ use crate::analysis::results::outages::long::LongOutageDetails;
 use crate::analysis::results::outages::{HoldUp, Outage, TWO_FOLLOWERS};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
+use crate::config::workload::{FaultKind, Role, Target};
 use crate::harness::runner::session::WRITE_CAP_REACHED;
-use crate::kafka::types::HwmGate;
+use crate::kafka::types::{BrokerId, HwmGate};
 use crate::studies::isr_cost::cautions;
-use crate::studies::isr_cost::plan::Choices;
+use crate::studies::isr_cost::plan::{Choices, Plan};
 use crate::studies::isr_cost::tests::choices;
 use crate::studies::shared::system::System;
 
@@ -27,7 +30,16 @@ fn load(outage_s: u64, system: System) -> LongChoices {
 }
 
 fn plan(outage_s: u64, system: System) -> LongPlan {
-    LongPlan::new(&choices(3, 2, &[]), load(outage_s, system), THREADS).unwrap()
+    LongPlan::new(Incident::Freeze, &choices(3, 2, &[]), load(outage_s, system), THREADS).unwrap()
+}
+
+fn plan_of(incident: Incident, replicas: u32, min_isr: u32, outage_s: u64) -> LongPlan {
+    let choices = choices(replicas, min_isr, &[]);
+    LongPlan::new(incident, &choices, load(outage_s, System::Ackmark), THREADS).unwrap()
+}
+
+fn sentences(incidents: &[LongOutage], replicas: u32, min_isr: u32) -> String {
+    headline::of(incidents, &Plan::of_cluster(&choices(replicas, min_isr, &[])).unwrap())
 }
 
 /// Simulates a run in which the followers copy `speed` times as fast as the load, and the load goes
@@ -35,7 +47,14 @@ fn plan(outage_s: u64, system: System) -> LongPlan {
 fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
     let ns = |seconds: f64| (seconds * 1e9) as u64;
     let outage_s = plan.load.outage.as_secs_f64();
-    let detection_s = if gate == Gate::With { 7.2 } else { 8.5 };
+    let detection_s = match (plan.incident, gate) {
+        (Incident::Restart, _) => 0.1,
+        (_, Gate::With) => 7.2,
+        (_, Gate::Without) => 8.5,
+    };
+    let leaves_isr = plan.incident != Incident::SlowDisk;
+    let absent = if leaves_isr { plan.faulty_brokers() } else { 0 };
+    let is_ours = plan.load.system != System::Kafka;
     let needed_s = if speed > 1.0 { outage_s / (speed - 1.0) } else { f64::INFINITY };
     let (catch_up_s, recovered) = (needed_s.min(60.0), needed_s <= 60.0);
     let held = |worst_s: f64, late_s: f64| {
@@ -44,20 +63,27 @@ fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
             worst_ns: ns(worst_s),
             held_ns: ns(late_s),
             timeline_us,
+            controller_ns: is_ours.then_some(ns(worst_s).min(26_000_000)),
             ..HoldUp::default()
         })
     };
     let (reads, other_s) = match gate {
-        Gate::With => (held(outage_s, outage_s + catch_up_s), outage_s.min(30.0)),
-        Gate::Without => (held(detection_s, detection_s + catch_up_s), detection_s),
+        Gate::With if plan.expects_gate() => {
+            (held(outage_s, outage_s + catch_up_s), outage_s.min(30.0))
+        }
+        _ => (held(detection_s, detection_s + catch_up_s), detection_s),
     };
+    let same_s = if plan.expects_gate() { outage_s } else { detection_s };
     let details = LongOutageDetails {
-        detection_ns: Some(ns(detection_s)),
+        detection_ns: leaves_isr.then(|| ns(detection_s)),
+        smallest_isr: Some((plan.replication_factor - absent) as usize),
+        downtime_ns: plan.incident.restarts_broker().then(|| ns(outage_s)),
+        incomplete_after_return_ns: ns(catch_up_s),
         late_after_return_ns: ns(catch_up_s),
-        rejoin_waits_ns: (plan.load.system != System::Kafka).then_some((1_200_000, 2_600_000)),
+        rejoin_waits_ns: (is_ours && leaves_isr).then_some((26_200_000, 52_600_000)),
         healthy_writes_ns: Some(2_100_000),
-        writes: held(outage_s, outage_s),
-        reads: held(outage_s, outage_s),
+        writes: held(same_s, same_s),
+        reads: held(same_s, same_s),
         other_writes: held(other_s, other_s),
         separate_writes: held(detection_s, detection_s),
     };
@@ -72,7 +98,7 @@ fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
         ..Outage::default()
     };
     let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
-    result.workload.name = gate.workload_name().to_owned();
+    result.workload.name = gate.workload_name(plan.incident);
     result.cells.truncate(1);
     let window = SteadyWindow { outages: vec![outage], ..SteadyWindow::default() };
     result.cells[0].steady_state = Some(SteadyState::new(window, &[], Vec::new()));
@@ -82,24 +108,89 @@ fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
     result
 }
 
-/// Returns the findings of a simulated long outage, and the results of its two runs.
+/// Returns the findings of a simulated `incident` with three replicas and min ISR 2, and the results
+/// of its runs.
 pub(in crate::studies::isr_cost) fn simulated(
+    incident: Incident,
     outage_s: u64,
     speed: f64,
     system: System,
 ) -> (LongOutage, Vec<RunResult>) {
-    let plan = plan(outage_s, system);
-    let results = Gate::BOTH.map(|gate| result(&plan, gate, speed));
-    let events = results.each_ref().map(|result| Event::usable(&plan, result).unwrap());
+    let plan = LongPlan::new(incident, &choices(3, 2, &[]), load(outage_s, system), THREADS);
+    measured(&plan.unwrap(), speed)
+}
+
+fn measured(plan: &LongPlan, speed: f64) -> (LongOutage, Vec<RunResult>) {
+    let gates = &Gate::BOTH[..=usize::from(plan.expects_gate())];
+    let results: Vec<RunResult> = gates.iter().map(|gate| result(plan, *gate, speed)).collect();
+    let mut events = results.iter().map(|result| Event::usable(plan, result).unwrap());
     let workload = plan.workload(Gate::With, Duration::from_secs(60)).unwrap();
-    (findings::of(&plan, &workload, events), results.into())
+    let found = findings::of(plan, &workload, events.next().unwrap(), events.next());
+    (found, results)
+}
+
+#[test]
+fn every_incident_has_its_fault_and_kafka_s_append_linger() {
+    let broker = Target::Node(Role::Broker(BrokerId(2)));
+    let follower = (FaultKind::Pause, Target::Node(Role::Follower));
+    for (incident, expected) in [
+        (Incident::Freeze, &[follower, follower][..]),
+        (Incident::Restart, &[(FaultKind::Stop, broker)]),
+        (Incident::Crash, &[(FaultKind::Kill, broker)]),
+        // A fifth of 50 MB/s.
+        (Incident::SlowDisk, &[(FaultKind::SlowWrite(Duration::from_millis(100)), broker)]),
+    ] {
+        let workload = plan_of(incident, 3, 2, 20).workload(Gate::With, Duration::from_secs(10));
+        let workload = workload.unwrap();
+        let faults: Vec<_> = workload.faults.iter().map(|one| (one.kind, one.target)).collect();
+        assert_eq!(faults, expected);
+        assert_eq!(workload.cluster.metadata_append_linger, Duration::from_millis(25));
+    }
+}
+
+#[test]
+fn a_second_run_is_planned_only_if_the_isr_can_fall_below_min_isr() {
+    let expected = |replicas, outage_s| {
+        Incident::ALL.map(|incident| plan_of(incident, replicas, 2, outage_s).expects_gate())
+    };
+    assert_eq!(expected(3, 60), [true, false, false, false]);
+    assert_eq!(expected(2, 30), [true, true, true, false]);
+    assert_eq!(expected(2, 31), [true; 4]);
+}
+
+#[test]
+fn a_gate_that_never_closed_costs_nothing_and_the_headline_says_what_would_close_it() {
+    let found =
+        |incident, replicas, min_isr| measured(&plan_of(incident, replicas, min_isr, 20), 3.0).0;
+    let spared = [Incident::Restart, Incident::Crash].map(|incident| found(incident, 3, 2));
+    assert!(spared.iter().flat_map(|long| &long.gate_costs).all(|cost| cost.added_ms == 0.0));
+    assert_eq!(
+        sentences(&spared, 3, 2),
+        "When one broker restarts or crashes, with an outage of 20 s at 50 MB/s, the min-ISR gate \
+         costs nothing, because the ISR never falls below min ISR. It would with min ISR 3 or with \
+         2 replicas. Kafka has had the gate since 3.7."
+    );
+    assert!(sentences(&[found(Incident::Crash, 3, 1)], 3, 1).contains("It would with min ISR 3. "));
+
+    let text =
+        sentences(&[Incident::Restart, Incident::SlowDisk].map(|one| found(one, 2, 2)), 2, 2);
+    assert!(text.contains("makes acks=1 readers wait 20 s instead of 0.10 s."), "{text}");
+    assert!(text.contains("It would if a slow follower fell 45 s behind."), "{text}");
+}
+
+#[test]
+fn a_broker_that_no_reader_waited_for_has_no_copying_rate_until_it_rejoins() {
+    let restart = |speed| simulated(Incident::Restart, 20, speed, System::Ackmark).0;
+    assert_eq!(restart(3.0).copy_bytes_per_s, Some(150e6));
+    assert_eq!(restart(0.9).copy_bytes_per_s, None);
+    assert!(sentences(&[restart(0.9)], 3, 2).contains("had not caught up when the load ended"));
 }
 
 #[test]
 fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
     let settings = [("replica_lag_time_max", "1s"), ("retention_bytes", "8MiB"), ("linger", "2ms")];
     let workloads = |choices: &Choices, system| {
-        let plan = LongPlan::new(choices, load(20, system), THREADS).unwrap();
+        let plan = LongPlan::new(Incident::Freeze, choices, load(20, system), THREADS).unwrap();
         Gate::BOTH.map(|gate| plan.workload(gate, Duration::from_secs(30)).unwrap())
     };
     let [with, mut without] = workloads(&choices(5, 3, &settings), System::Ackmark);
@@ -131,24 +222,31 @@ fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
 
 #[test]
 fn an_outage_in_which_the_gate_cannot_act_is_refused_and_its_neighbour_is_not() {
-    let refusal = |min_isr, session, outage_s| {
+    use Incident::{Crash, Freeze, Restart, SlowDisk};
+    let refusal = |incident, min_isr, session, outage_s| {
         let choices = choices(3, min_isr, &[("session_timeout", session)]);
-        LongPlan::new(&choices, load(outage_s, System::Ackmark), THREADS).err()
+        LongPlan::new(incident, &choices, load(outage_s, System::Ackmark), THREADS).err()
     };
-    assert!(refusal(1, "9s", 20).unwrap().contains("min ISR 1"));
-    assert!(refusal(2, "18s", 20).unwrap().ends_with("--long-outage of at least 21s"));
-    assert!(refusal(2, "5m", 47).unwrap().ends_with("at least 48s"));
-    assert_eq!(
-        [refusal(2, "9s", 12), refusal(3, "17s", 20), refusal(2, "5m", 48)],
-        [None, None, None]
-    );
+    assert!(refusal(Freeze, 1, "9s", 20).unwrap().contains("min ISR 1"));
+    // The controller notices an expired session up to an eighth of the timeout later.
+    for (incident, session, least_s) in
+        [(Freeze, "18s", 22), (Freeze, "32s", 38), (Freeze, "5m", 47), (Crash, "48s", 56)]
+    {
+        let reason = refusal(incident, 2, session, least_s - 1).unwrap();
+        assert!(reason.ends_with(&format!("--long-outage of at least {least_s}s")), "{reason}");
+        assert_eq!(refusal(incident, 2, session, least_s), None);
+    }
+    for (incident, session) in [(Freeze, "9s"), (Crash, "9s"), (Restart, "5m"), (SlowDisk, "5m")] {
+        assert_eq!(refusal(incident, 2, session, 12), None);
+    }
+    assert_eq!(refusal(Restart, 1, "9s", 12), None);
 }
 
 #[test]
 fn every_cost_counts_from_the_isr_change_that_decides_the_wait_without_the_gate() {
-    let (found, _) = simulated(20, 3.0, System::Ackmark);
-    assert_eq!((found.detection_ms, found.catch_up_ms), (8_500.0, Some(10_000.0)));
-    assert_eq!((found.copy_bytes_per_s, found.catch_up_per_s()), (150e6, Some(0.5)));
+    let (found, _) = simulated(Incident::Freeze, 20, 3.0, System::Ackmark);
+    assert_eq!((found.detection_ms, found.catch_up_ms), (Some(8_500.0), Some(10_000.0)));
+    assert_eq!((found.copy_bytes_per_s, found.catch_up_per_s()), (Some(150e6), Some(0.5)));
     let added_ms = LongClient::ALL.map(|client| found.cost(client).unwrap().added_ms);
     assert_eq!(added_ms, [0.0, 11_500.0, 0.0, 0.0, 11_500.0]);
     assert_eq!(found.cost(LongClient::Acks1Reads).unwrap().late_with_ms, 30_000.0);
@@ -156,7 +254,7 @@ fn every_cost_counts_from_the_isr_change_that_decides_the_wait_without_the_gate(
 
 #[test]
 fn kafka_has_no_controller_wait_and_no_client_for_which_min_isr_1_is_no_stand_in() {
-    let (found, _) = simulated(20, 3.0, System::Kafka);
+    let (found, _) = simulated(Incident::Freeze, 20, 3.0, System::Kafka);
     let clients: Vec<LongClient> = found.gate_costs.iter().map(|cost| cost.client).collect();
     assert_eq!(
         clients,
@@ -164,6 +262,8 @@ fn kafka_has_no_controller_wait_and_no_client_for_which_min_isr_1_is_no_stand_in
     );
     assert_eq!(found.controller_wait_ms, None);
     assert!(found.tested(3, 2).contains("Min ISR 1 stood in"));
+    let (restart, _) = simulated(Incident::Restart, 20, 3.0, System::Kafka);
+    assert_eq!(restart.gate_costs.len(), LongClient::ALL.len(), "one run needs no stand-in");
 }
 
 #[test]
@@ -172,9 +272,10 @@ fn followers_that_did_not_catch_up_get_their_copying_rate_from_the_records_read(
         (0.9, "The followers never catch up, because they copy only 45 MB/s"),
         (1.1, "Catching up at 55 MB/s would then take about 200 s"),
     ] {
-        let (found, _) = simulated(20, speed, System::Ackmark);
+        let (found, _) = simulated(Incident::Freeze, 20, speed, System::Ackmark);
         assert_eq!(found.catch_up_ms, None);
-        assert!(found.headline().contains(phrase), "{}", found.headline());
+        let text = sentences(&[found], 3, 2);
+        assert!(text.contains(phrase), "{text}");
     }
 }
 

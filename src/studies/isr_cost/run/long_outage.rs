@@ -1,4 +1,4 @@
-//! Decides whether the long outage of `isr-cost` fits the time, the free space and the write cap,
+//! Decides whether an incident of `isr-cost` fits the time, the free space and the write cap,
 //! and measures it with and without the min-ISR gate.
 
 use std::path::PathBuf;
@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::Job;
-use crate::analysis::results::outages::followers_stop;
 use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
 use crate::config::workload::Workload;
@@ -14,6 +13,7 @@ use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::long_outage::findings::{self, Event, Unusable};
+use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::long_outage::plan::{Gate, LongPlan, SEGMENT_BYTES_MIN, Threads};
 use crate::studies::isr_cost::long_outage::stored::LongOutage;
 use crate::studies::shared::budget::Budget;
@@ -35,6 +35,8 @@ use crate::studies::survey::preview;
 /// The seconds that one run needs to start and stop its cluster, and to delete its logs.
 const OVERHEAD_S: f64 = 4.0;
 const KAFKA_OVERHEAD_S: f64 = 35.0;
+/// The seconds for the trial restart that times the start of a Kafka broker.
+const KAFKA_RESTART_S: f64 = 15.0;
 /// The seconds after the followers' return that a run needs besides the catching up itself: to see
 /// that the cluster has settled, or that the followers are too slow.
 const OBSERVING_S: f64 = 10.0;
@@ -49,7 +51,7 @@ const SPACE_FRACTION: f64 = 0.9;
 /// The segments that each log of ackmark's brokers allocates ahead of its records.
 const SEGMENTS_AHEAD: f64 = 2.0;
 
-/// The long outage, with what one run of it takes.
+/// One incident, with what one run of it takes.
 pub(super) struct LongWork {
     plan: LongPlan,
     directories: Vec<PathBuf>,
@@ -63,18 +65,20 @@ pub(super) struct LongWork {
     allocated_bytes: f64,
 }
 
-/// The outcome of the long outage: its findings and results, or the reason why it has none.
+/// The outcome of an incident: its findings and results, or the reason why it has none.
 pub(super) type Measured = std::result::Result<(LongOutage, Vec<RunResult>), String>;
 
 impl LongWork {
-    /// Plans the long outage, or says why it cannot run on `machine` with these flags.
+    /// Plans `incident`, or says why it cannot run on `machine` with these flags.
     pub(super) fn new(
         request: &Request,
         job: &Job,
+        incident: Incident,
         machine: &dyn Machine,
     ) -> std::result::Result<LongWork, String> {
         let host = host(request, machine);
-        let plan = LongPlan::new(&job.choices, job.long, threads(request, machine, &host))?;
+        let plan =
+            LongPlan::new(incident, &job.choices, job.long, threads(request, machine, &host))?;
         let described = |error: SurveyError| with_sources(&error);
         let devices = machine.devices().map_err(described)?.len() as u32;
         let replicas = plan.replication_factor;
@@ -122,8 +126,13 @@ impl LongWork {
         let scale = replicas / f64::from(REPLICAS);
         let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
         work.bytes_per_s = scale * load.bytes / cost::load_s(&workload);
+        let overhead_s = match is_kafka {
+            true if work.plan.incident.restarts_broker() => KAFKA_OVERHEAD_S + KAFKA_RESTART_S,
+            true => KAFKA_OVERHEAD_S,
+            false => OVERHEAD_S,
+        };
         work.until_return = Cost {
-            seconds: load_s + if is_kafka { KAFKA_OVERHEAD_S } else { OVERHEAD_S },
+            seconds: load_s + overhead_s,
             bytes: load_s * work.bytes_per_s + scale * cost::fixed_bytes(&workload),
         };
         if !is_kafka {
@@ -133,7 +142,11 @@ impl LongWork {
         Ok(work)
     }
 
-    /// Returns a workload with the cluster of both runs.
+    pub(super) fn incident(&self) -> Incident {
+        self.plan.incident
+    }
+
+    /// Returns a workload with the cluster of all runs.
     pub(super) fn example(&self) -> Option<Workload> {
         self.workload(Gate::With, OBSERVING_S).ok()
     }
@@ -157,17 +170,33 @@ impl LongWork {
         self.until_return.plus(Cost { seconds, bytes: seconds * self.bytes_per_s })
     }
 
-    /// Returns the least that both runs together need.
+    /// Returns the number of runs that the incident is expected to need.
+    fn runs(&self) -> f64 {
+        if self.plan.expects_gate() { 2.0 } else { 1.0 }
+    }
+
+    /// Returns the least that one run needs. Except in a freeze, the leaders share the work of
+    /// serving a single follower, which can usually catch up within the time for observing.
+    fn least_run(&self) -> Cost {
+        self.run_cost(if self.plan.incident == Incident::Freeze { CATCH_UP_LEAST } else { 0.0 })
+    }
+
+    /// Returns the least that the expected runs together need.
     pub(super) fn least(&self) -> Cost {
-        self.run_cost(CATCH_UP_LEAST).times(2.0)
+        self.least_run().times(self.runs())
     }
 
-    /// Returns the seconds that the budget reserves for both runs, if it can.
+    /// Returns the least that all of `works` need.
+    pub(super) fn total<'a>(works: impl IntoIterator<Item = &'a LongWork>) -> Cost {
+        works.into_iter().map(LongWork::least).fold(Cost::default(), Cost::plus)
+    }
+
+    /// Returns the seconds that the budget reserves for the expected runs, if it can.
     pub(super) fn reserved_s(&self) -> f64 {
-        2.0 * self.run_cost(CATCH_UP_RESERVED).seconds
+        self.runs() * self.run_cost(CATCH_UP_RESERVED).seconds
     }
 
-    /// Checks that both runs fit into what is `left` once `spent` is used, and that one run fits
+    /// Checks that the runs fit into what is `left` once `spent` is used, and that one run fits
     /// into `free_bytes`. Otherwise says what the user can change.
     pub(super) fn check(
         &self,
@@ -211,7 +240,7 @@ impl LongWork {
         Ok(())
     }
 
-    /// Advises a rate of at most `bytes_per_s` at which both runs fit into `cap_bytes` of writes and
+    /// Advises a rate of at most `bytes_per_s` at which the runs fit into `cap_bytes` of writes and
     /// into `free_bytes`. Padding and allocation do not shrink in proportion to the rate, so the rate
     /// is halved until its estimate fits. The text is empty if no rate does.
     fn rate_advice(&self, bytes_per_s: f64, cap_bytes: f64, free_bytes: u64) -> String {
@@ -252,9 +281,9 @@ impl LongWork {
     pub(super) fn describe(&self) -> String {
         let load = self.plan.load;
         format!(
-            "In the long outage, {} for {} while {} partitions get {} MB/s with acks=1 and {}.",
-            followers_stop(self.plan.paused_followers() as usize),
+            "In an outage of {}, {} while {} partitions get {} MB/s with acks=1 and {}.",
             show_duration(load.outage),
+            self.plan.incident.clause(self.plan.faulty_brokers()),
             load.partitions,
             (load.bytes_per_s / 1e3).round() / 1e3,
             mode_label(self.plan.mode.name()),
@@ -277,9 +306,8 @@ fn threads(request: &Request, machine: &dyn Machine, host: &Host) -> Threads {
     Threads { shards: plan.shards, producers: plan.driver_threads, are_pinned: plan.pin }
 }
 
-/// Runs the long outage within what is left of the budget and the write cap.
+/// Runs the incidents within what is left of the budget and the write cap.
 pub(super) struct LongRunner<'a> {
-    pub(super) work: &'a LongWork,
     pub(super) machine: &'a dyn Machine,
     pub(super) interrupt: &'a AtomicBool,
     pub(super) say: &'a dyn Fn(&str),
@@ -290,40 +318,53 @@ pub(super) struct LongRunner<'a> {
 }
 
 impl LongRunner<'_> {
-    pub(super) fn measure(&mut self) -> Result<Measured> {
-        let plan = &self.work.plan;
+    /// Measures the incident of `work`, and leaves room for the `later` ones, which need that much.
+    pub(super) fn measure(&mut self, work: &LongWork, later: Cost) -> Result<Measured> {
+        let plan = &work.plan;
         let mut results: Vec<RunResult> = Vec::new();
         let mut is_repeated = false;
         while let Some(gate) = Gate::BOTH.get(results.len()).copied() {
-            let runs_left = (Gate::BOTH.len() - results.len()) as f64;
-            let mut after_return_s = self.work.seconds_within(self.left().times(1.0 / runs_left));
             let first = results.first().and_then(|result| Event::usable(plan, result).ok());
+            if first.is_some_and(|event| !event.fell_below_min_isr(plan)) {
+                break;
+            }
+            let own = work.least_run();
+            let least = if gate == Gate::With { work.least() } else { own }.plus(later);
+            // Each run gets its least, and the same multiple of it as the others if more is left.
+            let left = self.left();
+            let share = Cost {
+                seconds: own.seconds * (left.seconds / least.seconds).max(1.0),
+                bytes: own.bytes * (left.bytes / least.bytes).max(1.0),
+            };
+            let mut after_return_s = work.seconds_within(share).max(OBSERVING_S);
             if first.is_some_and(|event| !event.has_recovered()) {
                 // These followers will not rejoin without the gate either. The readers stall for
                 // them only until the lag limit has passed.
-                after_return_s = after_return_s.min(self.work.after_return_s(1.0));
+                after_return_s = after_return_s.min(work.after_return_s(1.0));
             }
-            let Some(result) = self.run(gate, after_return_s)? else {
+            let Some(result) = self.run(work, gate, after_return_s)? else {
                 return Ok(Err(self.why_stopped().to_owned()));
             };
-            let least = self.work.run_cost(CATCH_UP_LEAST).times(runs_left);
+            let can_repeat = !is_repeated && least.less(later).fits(self.left());
             match Event::usable(plan, &result) {
                 Ok(_) => results.push(result),
-                Err(Unusable::MachinePaused) if !is_repeated && least.fits(self.left()) => {
-                    is_repeated = true;
-                }
+                Err(Unusable::MachinePaused) if can_repeat => is_repeated = true,
                 Err(unusable) => return Ok(Err(unusable.reason().to_owned())),
             }
         }
-        let workload = self.work.workload(Gate::With, OBSERVING_S)?;
-        let [with, without] = [0, 1].map(|index| Event::usable(plan, &results[index]));
-        let found = with.and_then(|with| Ok(findings::of(plan, &workload, [with, without?])));
-        Ok(found.map(|found| (found, results)).map_err(|unusable| unusable.reason().to_owned()))
+        let workload = work.workload(Gate::With, OBSERVING_S)?;
+        let mut events = results.iter().filter_map(|result| Event::usable(plan, result).ok());
+        let with = events.next().expect("only usable runs are kept, and the first has the gate");
+        let found = findings::of(plan, &workload, with, events.next());
+        Ok(Ok((found, results)))
     }
 
     /// Runs one variant. Returns `None` if it was interrupted, or had no time or space.
-    fn run(&mut self, gate: Gate, wanted_s: f64) -> Result<Option<RunResult>> {
-        let (work, machine) = (self.work, self.machine);
+    fn run(&mut self, work: &LongWork, gate: Gate, wanted_s: f64) -> Result<Option<RunResult>> {
+        let machine = self.machine;
+        if self.interrupt.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
         if work.seconds_within_space(machine.free_bytes()) < wanted_s {
             machine.delete(self.sessions.iter().flat_map(|session| session.folders()).collect())?;
             machine.cool_down(DELETION_COOL_DOWN, self.interrupt);
@@ -334,7 +375,7 @@ impl LongRunner<'_> {
             return Ok(None);
         }
         let left = Duration::from_secs_f64(self.left().seconds.max(0.0));
-        (self.say)(&progress(left, &format!("long outage {}", gate.label())));
+        (self.say)(&progress(left, &format!("{} {}", work.incident().noun(), gate.label())));
         let workload = work.workload(gate, after_return_s)?;
         let mut session = machine.open(workload, work.plan.method(self.allowed.bytes))?;
         let time = Duration::from_secs_f64(OVERRUN_MAX * self.allowed.seconds);

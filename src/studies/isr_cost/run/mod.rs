@@ -1,4 +1,4 @@
-//! Runs `isr-cost` within its budget: first the short measurement, and then the long outage.
+//! Runs `isr-cost` within its budget: first the short measurement, and then the incidents.
 
 mod division;
 mod long_outage;
@@ -21,6 +21,7 @@ use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::topology::Topology;
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::measure::warning::Severity;
+use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::long_outage::plan::LongChoices;
 use crate::studies::isr_cost::long_outage::stored::LongOutage;
 use crate::studies::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
@@ -46,6 +47,9 @@ pub(crate) enum Measurement {
 pub(crate) struct Job {
     pub(crate) choices: Choices,
     pub(crate) long: LongChoices,
+    /// The incidents that the user named. If there are none, the default ones are measured as far as
+    /// they fit.
+    pub(crate) incidents: Vec<Incident>,
     pub(crate) only: Option<Measurement>,
     /// Whether the user set the budget. Otherwise the short measurement does not grow to fill it.
     pub(crate) has_budget: bool,
@@ -66,7 +70,7 @@ pub(crate) fn preview(request: &Request, job: &Job) -> Result<String> {
         paragraphs.push(division.plan.describe());
         paragraphs.extend(division.plan.impossible().into_iter().map(str::to_owned));
     }
-    paragraphs.extend(division.long.as_ref().map(LongWork::describe));
+    paragraphs.extend(division.long.iter().map(LongWork::describe));
     paragraphs.extend(planned_disks(request, &division));
     paragraphs.extend(division.notes.iter().cloned());
     paragraphs.push(division.announcement(request.budget));
@@ -79,7 +83,7 @@ pub(crate) fn preview(request: &Request, job: &Job) -> Result<String> {
 
 /// Says which disk each node gets, and warns if a broker would be pinned far from its disk.
 fn planned_disks(request: &Request, division: &Division) -> Vec<String> {
-    let long = division.long.as_ref().and_then(LongWork::example);
+    let long = division.long.first().and_then(LongWork::example);
     let short = division.short.iter().flat_map(|short| &short.modes).flat_map(|mode| mode.works());
     let Some(workload) = long.iter().chain(short.map(|work| &work.workload)).next() else {
         return Vec::new();
@@ -113,7 +117,9 @@ fn divide(
     machine: &dyn Machine,
 ) -> Result<Division> {
     Plan::of_cluster(&job.choices).map_err(SurveyError::Unfit)?;
-    Division::new(request, job, syncs, room, LongWork::new(request, job, machine))
+    let incidents = if job.incidents.is_empty() { &Incident::DEFAULT[..] } else { &job.incidents };
+    let plan = |incident: &Incident| (*incident, LongWork::new(request, job, *incident, machine));
+    Division::new(request, job, syncs, room, incidents.iter().map(plan).collect())
 }
 
 /// Runs `isr-cost`, and passes lines of progress to `say`. Call this on the main thread, because
@@ -173,7 +179,7 @@ fn run_on(
     let measured = found
         .measure_short(&division, request.budget, machine, interrupt, say)
         .and_then(|()| found.measure_long(&division, machine, interrupt, say));
-    let Found { modes, mut results, long_outage, mut notes, .. } = found;
+    let Found { modes, mut results, incidents, mut notes, .. } = found;
     for result in &mut results {
         result.environment.record_other_work(&other_work);
     }
@@ -189,7 +195,8 @@ fn run_on(
         started_at,
         findings: findings::of(&division.plan, &modes, &results, syncs.controller),
         modes,
-        long_outage,
+        long_outage: None,
+        incidents: Vec::new(),
         plan: division.plan,
         disks: results
             .first()
@@ -199,7 +206,7 @@ fn run_on(
         notes,
         results: Vec::new(),
     };
-    Ok(IsrCostRun { answer: IsrCost { record, results }, error })
+    Ok(IsrCostRun { answer: IsrCost { record: record.with_incidents(incidents), results }, error })
 }
 
 /// What has been measured so far.
@@ -208,7 +215,7 @@ struct Found {
     written_bytes: f64,
     /// The modes for which the short measurement has a result.
     modes: Vec<String>,
-    long_outage: Option<LongOutage>,
+    incidents: Vec<LongOutage>,
     results: Vec<RunResult>,
     notes: Vec<String>,
 }
@@ -226,7 +233,7 @@ impl Found {
         let mut runner = ShortRunner {
             machine,
             schedule,
-            budget: if division.long.is_some() { budget } else { schedule.budget },
+            budget: if division.long.is_empty() { schedule.budget } else { budget },
             interrupt,
             say,
             free_bytes: machine.free_bytes(),
@@ -249,19 +256,26 @@ impl Found {
         interrupt: &AtomicBool,
         say: &dyn Fn(&str),
     ) -> Result<()> {
-        let Some(work) = &division.long else { return Ok(()) };
         let allowed = division.allowed.less(Cost { seconds: 0.0, bytes: self.written_bytes });
-        let mut runner =
-            LongRunner { work, machine, interrupt, say, allowed, sessions: Vec::new() };
-        match runner.measure()? {
-            Ok((found, results)) => {
-                self.long_outage = Some(found);
-                self.results.extend(results);
+        let mut runner = LongRunner { machine, interrupt, say, allowed, sessions: Vec::new() };
+        let mut missing = Vec::new();
+        for (index, work) in division.long.iter().enumerate() {
+            match runner.measure(work, LongWork::total(&division.long[index + 1..]))? {
+                Ok((found, results)) => {
+                    self.incidents.push(found);
+                    self.results.extend(results);
+                }
+                Err(reason) => missing.push((work.incident(), reason)),
             }
-            Err(reason) if division.short.is_none() => return Err(division::refusal(&reason)),
-            // The note on the interruption says why the long outage is missing.
-            Err(_) if interrupt.load(Ordering::Relaxed) => {}
-            Err(reason) => self.notes.push(division::left_out(&reason)),
+        }
+        if self.results.is_empty()
+            && let Some((_, reason)) = missing.first()
+        {
+            return Err(division::refusal("long outage", reason));
+        }
+        // The note on an interruption says why incidents are missing.
+        if !interrupt.load(Ordering::Relaxed) {
+            self.notes.extend(division::left_out(&missing, self.incidents.is_empty()));
         }
         Ok(())
     }

@@ -23,7 +23,7 @@ fn job(only: Option<Measurement>) -> Job {
         record_bytes: 1_024,
         system: System::Ackmark,
     };
-    Job { choices, long, only, has_budget: true }
+    Job { choices, long, incidents: Vec::new(), only, has_budget: true }
 }
 
 fn divided(job: &Job, budget_s: u64, room: Room) -> Result<Division> {
@@ -38,33 +38,46 @@ fn divided(job: &Job, budget_s: u64, room: Room) -> Result<Division> {
     divide(&request, job, SyncTimes::default(), room, &RealMachine::unopened(&request))
 }
 
-/// Returns the short measurement's seconds, and whether the long outage runs.
-fn parts(job: &Job, budget_s: u64) -> (u64, bool) {
+/// Returns the short measurement's seconds, and the number of incidents that run.
+fn parts(job: &Job, budget_s: u64) -> (u64, usize) {
     let division = divided(job, budget_s, AMPLE).unwrap();
-    (division.short.unwrap().budget.as_secs(), division.long.is_some())
+    (division.short.unwrap().budget.as_secs(), division.long.len())
 }
 
 #[test]
 fn the_long_outage_gets_only_the_time_that_the_short_measurement_leaves() {
     let both = job(None);
     assert_eq!(
-        [180, 277, 278, 300].map(|budget_s| parts(&both, budget_s)),
-        [(180, false), (277, false), (180, true), (180, true)]
+        [180, 277, 278, 316, 317].map(|budget_s| parts(&both, budget_s)),
+        [(180, 0), (277, 0), (180, 1), (180, 1), (180, 2)]
     );
-    assert_eq!(parts(&both, 1_200), (1_002, true));
-    assert_eq!(parts(&job(Some(Measurement::ShortOutages)), 1_200), (1_200, false));
+    assert_eq!(parts(&both, 1_200), (903, 2));
+    assert_eq!(parts(&job(Some(Measurement::ShortOutages)), 1_200), (1_200, 0));
 
     let mut slow = job(None);
     slow.choices.outage = Some(Duration::from_millis(600));
-    assert_eq!(parts(&slow, 300), (300, false));
+    assert_eq!(parts(&slow, 300), (300, 0));
 }
 
 #[test]
 fn without_a_budget_the_short_measurement_keeps_its_three_minutes() {
     let mut job = Job { has_budget: false, ..job(None) };
-    assert_eq!(parts(&job, 300), (180, true));
+    assert_eq!(parts(&job, 360), (180, 2));
+    job.choices.replication_factor = 2;
+    assert_eq!(parts(&job, 360), (180, 2));
     job.choices.min_isr = 1;
-    assert_eq!(parts(&job, 300), (180, false));
+    assert_eq!(parts(&job, 360), (180, 1));
+}
+
+#[test]
+fn a_default_incident_that_does_not_fit_is_left_out_and_a_named_one_is_refused() {
+    let mut job = job(Some(Measurement::LongOutage));
+    let notes = divided(&job, 120, AMPLE).unwrap().notes;
+    assert!(notes[0].starts_with("The restart was left out: "), "{notes:?}");
+    job.incidents = Incident::ALL.into();
+    let error = divided(&job, 120, AMPLE).err().unwrap().to_string();
+    assert!(error.ends_with("needs a --budget of at least 218s"), "{error}");
+    assert_eq!(divided(&job, 218, AMPLE).unwrap().long.len(), 4);
 }
 
 #[test]
@@ -75,7 +88,7 @@ fn the_budget_that_a_note_names_has_room_for_the_long_outage() {
     let notes = divided(&job, 300, AMPLE).unwrap().notes;
     let (_, budget) = notes.last().unwrap().split_once("--budget of at least ").unwrap();
     job.has_budget = true;
-    assert!(parts(&job, budget.trim_end_matches("s.").parse().unwrap()).1, "{notes:?}");
+    assert!(parts(&job, budget.trim_end_matches("s.").parse().unwrap()).1 > 0, "{notes:?}");
 }
 
 #[test]
@@ -89,7 +102,7 @@ fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
     ] {
         let division = divided(&job(None), budget_s, room).unwrap();
         let note = division.notes.last().unwrap();
-        assert!(division.long.is_none() && note.contains(phrase), "{note}");
+        assert!(division.long.is_empty() && note.contains(phrase), "{note}");
         let error = divided(&job(Some(Measurement::LongOutage)), budget_s, room).err().unwrap();
         assert!(error.to_string().contains(phrase), "{error}");
 
@@ -97,6 +110,6 @@ fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
         let Some((_, rate)) = note.split_once("try --rate ") else { continue };
         let mut lighter = job(None);
         lighter.long.bytes_per_s = 1e6 * rate.trim_end_matches("MB/s.").parse::<f64>().unwrap();
-        assert!(divided(&lighter, budget_s, room).unwrap().long.is_some(), "{note}");
+        assert!(!divided(&lighter, budget_s, room).unwrap().long.is_empty(), "{note}");
     }
 }

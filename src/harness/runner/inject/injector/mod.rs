@@ -299,6 +299,10 @@ impl<'a> Injector<'a> {
                 let at = order(member, &format!("disk slow-sync {}", by.as_micros()))?;
                 (at, format!("syncs {by:?} slower"))
             }
+            FaultKind::SlowWrite(by) => {
+                let at = order(member, &format!("disk slow-write {}", by.as_micros()))?;
+                (at, format!("needs {by:?} to write each MB"))
+            }
             FaultKind::DiskFull | FaultKind::WriteError | FaultKind::SyncError => {
                 let (word, done) = match kind {
                     FaultKind::DiskFull => ("full", "writes fail with ENOSPC"),
@@ -419,7 +423,7 @@ fn recover_node(
 ) -> Result<(MonotonicTime, Option<String>), ClusterError> {
     Ok(match kind {
         FaultKind::Pause => (member.resume_with_orders()?, None),
-        FaultKind::SlowSync(_) => (member.order("disk none")?, None),
+        FaultKind::SlowSync(_) | FaultKind::SlowWrite(_) => (member.order("disk none")?, None),
         FaultKind::Stop => {
             let complaint = member.stopped(Instant::now() + STOP_TIMEOUT);
             (member.restart()?, complaint)

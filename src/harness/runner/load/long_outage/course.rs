@@ -18,20 +18,22 @@ const SETTLED_FOR: Duration = Duration::from_secs(2);
 /// The time that followers get to reduce the readers' latency before they count as too slow.
 const COPYING_TRIAL: Duration = Duration::from_secs(10);
 
-/// What the leader and the readers showed at one instant.
+/// What the ISRs and the readers showed at one instant.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sample {
     pub(super) at: Duration,
     /// The highest latency of the records that were read since the previous sample, if any were.
     pub(super) read_wait: Option<Duration>,
-    /// The sizes of the smallest and the largest ISR, if the leader responded.
-    pub(super) isr_sizes: Option<(usize, usize)>,
+    /// The size of the smallest ISR, if the cluster responded.
+    pub(super) smallest_isr: Option<usize>,
+    /// The size of the largest ISR among the partitions that a healthy broker leads.
+    pub(super) largest_isr: Option<usize>,
 }
 
 /// The reason why the load ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
-    /// The readers were behind before any follower was paused.
+    /// The readers were behind before the outage began.
     NotSustained,
     Recovered,
     /// The readers fall further behind although the followers are back.
@@ -52,14 +54,16 @@ pub(super) struct Course {
     settled_since: Option<Duration>,
     /// The time and the latency of the first late read after the followers' return.
     first_late_read: Option<(Duration, Duration)>,
-    /// The first time at which no ISR had a paused follower.
+    /// The first time at which the faulty brokers were followers in no ISR.
     pub(super) shrunk_at: Option<Duration>,
+    /// The size of the smallest ISR since the load was found to be sustained.
+    pub(super) smallest_isr: Option<usize>,
     /// The last time at which an ISR lacked a replica.
     pub(super) incomplete_at: Option<Duration>,
 }
 
 impl Course {
-    /// Starts to follow an outage in which `paused` of the `replicas` are stopped during `pause`.
+    /// Starts to follow an outage in which `paused` of the `replicas` fail during `pause`.
     pub(super) fn new(
         pause: Range<Duration>,
         on_time: Duration,
@@ -76,6 +80,7 @@ impl Course {
             settled_since: None,
             first_late_read: None,
             shrunk_at: None,
+            smallest_isr: None,
             incomplete_at: None,
         }
     }
@@ -85,13 +90,13 @@ impl Course {
         if !self.is_sustained {
             return self.before_pause(sample);
         }
-        if let Some((smallest, largest)) = sample.isr_sizes {
-            if smallest < self.replicas {
-                self.incomplete_at = Some(sample.at);
-            }
-            if self.pause.contains(&sample.at) && largest + self.paused <= self.replicas {
-                self.shrunk_at.get_or_insert(sample.at);
-            }
+        self.smallest_isr = self.smallest_isr.into_iter().chain(sample.smallest_isr).min();
+        if sample.smallest_isr.is_some_and(|smallest| smallest < self.replicas) {
+            self.incomplete_at = Some(sample.at);
+        }
+        let has_shrunk = sample.largest_isr.is_some_and(|size| size + self.paused <= self.replicas);
+        if has_shrunk && self.pause.contains(&sample.at) {
+            self.shrunk_at.get_or_insert(sample.at);
         }
         if sample.at < self.pause.end { None } else { self.after_return(sample) }
     }
@@ -122,7 +127,7 @@ impl Course {
     }
 
     fn after_return(&mut self, sample: Sample) -> Option<Ending> {
-        let is_complete = sample.isr_sizes.is_some_and(|(smallest, _)| smallest >= self.replicas);
+        let is_complete = sample.smallest_isr.is_some_and(|smallest| smallest >= self.replicas);
         if !is_complete {
             self.settled_since = None;
         }
@@ -154,8 +159,12 @@ mod tests {
         let ending = (0..1_200).find_map(|step| {
             let at = Duration::from_millis(100 * step);
             let (wait_s, size) = state(at.as_secs_f64());
-            let sample =
-                Sample { at, read_wait: wait_s.map(seconds), isr_sizes: Some((size, size)) };
+            let sample = Sample {
+                at,
+                read_wait: wait_s.map(seconds),
+                smallest_isr: Some(size),
+                largest_isr: Some(size),
+            };
             Some((course.observe(sample)?, at.as_secs_f64()))
         });
         (course, ending)
@@ -178,6 +187,7 @@ mod tests {
         let (course, ending) = follow(|at_s| gated(at_s, 3.0, 0.0));
         assert_eq!(ending, Some((Ending::Recovered, 36.8)));
         assert_eq!(course.shrunk_at, Some(Duration::from_secs(13)));
+        assert_eq!(course.smallest_isr, Some(1));
         assert_eq!(course.incomplete_at, Some(Duration::from_millis(24_900)));
     }
 

@@ -4,6 +4,7 @@
 //! outage does to a producer that writes to two topics. Like Kafka's Java producer, they put the
 //! batches for one broker into one request. One request is in flight, because Kafka handles a
 //! connection's requests one after another anyway. Latency counts from the intended send time.
+//! Each client serves one partition of its topics, and follows that partition's leader.
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -20,11 +21,15 @@ use crate::kafka::wire::{
     TopicRef, millis,
 };
 use crate::load::client::blocking::{Client, ClientError};
+use crate::load::client::cluster_view::leader_address;
 use crate::runtime::measure::clock;
 
 /// The time between two records of one topic, which is also the pause before a retry.
 const INTERVAL: Duration = Duration::from_millis(20);
 const INTERVAL_NS: u64 = INTERVAL.as_nanos() as u64;
+/// The pause after a failed attempt to reach a leader, which is Kafka's `reconnect.backoff.ms`.
+const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
+const METADATA_TIMEOUT: Duration = Duration::from_secs(1);
 const VALUE_BYTES: usize = 100;
 /// The most records in a batch, which then has about the 16 KiB of Kafka's `batch.size`.
 const BATCH_RECORDS_MAX: usize = 140;
@@ -40,12 +45,32 @@ const FETCH_VERSION: i16 = 12;
 /// monotonic clock.
 pub(super) type RecordWaits = Vec<Range<u64>>;
 
-/// The settings that the light clients share.
+/// The settings that the light clients of one partition share.
 #[derive(Clone, Copy)]
 pub(super) struct LightClient<'a> {
-    pub(super) leader: SocketAddr,
+    /// The broker that is asked for the leader.
+    pub(super) bootstrap: SocketAddr,
+    pub(super) partition: PartitionId,
     pub(super) request_timeout: Duration,
     pub(super) is_over: &'a AtomicBool,
+}
+
+/// What a leader did with a request.
+enum Reply<T> {
+    Served(T),
+    /// The leader refused some of the request, as it does below min ISR.
+    Refused,
+    /// The broker does not lead the partition.
+    NotLeader,
+}
+
+impl<T> Reply<T> {
+    fn of_error(error: ErrorCode) -> Reply<T> {
+        match error {
+            ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition => Reply::NotLeader,
+            _ => Reply::Refused,
+        }
+    }
 }
 
 /// The records for one topic, of which one is due every [`INTERVAL`].
@@ -84,7 +109,7 @@ impl Stream<'_> {
 }
 
 impl LightClient<'_> {
-    /// Writes to partition 0 of each of `topics` over one connection until the load is over, and
+    /// Writes to the partition of each of `topics` over one connection until the load is over, and
     /// returns each topic's waits. A record that was never acknowledged waits until the end.
     pub(super) fn produce<const N: usize>(self, topics: [&str; N]) -> [RecordWaits; N] {
         let began_ns = clock::now().0;
@@ -92,10 +117,11 @@ impl LightClient<'_> {
             topics.map(|topic| Stream { topic, oldest_ns: began_ns, waits: Vec::new() });
         let mut connection = None;
         while !self.is_over.load(Ordering::Relaxed) {
-            let is_accepted = self.with(&mut connection, |client| self.send(client, &mut streams));
+            let send = |client: &mut Client| self.send(client, &mut streams);
+            let is_accepted = self.with(topics[0], &mut connection, send).is_some();
             let now_ns = clock::now().0;
             let has_backlog = streams.iter().any(|stream| stream.oldest_ns <= now_ns);
-            if !(has_backlog && is_accepted == Some(true)) {
+            if !(has_backlog && is_accepted) {
                 let next_ns = INTERVAL_NS - (now_ns - began_ns) % INTERVAL_NS;
                 thread::sleep(Duration::from_nanos(next_ns));
             }
@@ -108,22 +134,25 @@ impl LightClient<'_> {
         })
     }
 
-    /// Sends one request with the due records of all `streams`. Returns whether the leader
-    /// acknowledged every batch.
-    fn send(self, client: &mut Client, streams: &mut [Stream<'_>]) -> Result<bool, ClientError> {
+    /// Sends one request with the due records of all `streams`. The request counts as served if
+    /// the leader acknowledged every batch.
+    fn send(
+        self,
+        client: &mut Client,
+        streams: &mut [Stream<'_>],
+    ) -> Result<Reply<()>, ClientError> {
         let sent_ns = clock::now().0;
         let topic = |stream: &Stream<'_>| ProduceTopic {
             name: stream.topic.to_owned().into(),
             partitions: vec![ProducePartition {
-                partition: PartitionId(0),
+                partition: self.partition,
                 records: stream.batch(sent_ns),
             }],
         };
         let due = streams.iter().filter(|stream| stream.oldest_ns <= sent_ns);
         let topics: Vec<ProduceTopic> = due.map(topic).collect();
-        let mut unacknowledged = topics.len();
         if topics.is_empty() {
-            return Ok(true);
+            return Ok(Reply::Served(()));
         }
         let request = ProduceRequest {
             transactional_id: None,
@@ -134,21 +163,23 @@ impl LightClient<'_> {
         };
         let response = client.request(PRODUCE_VERSION, request)?;
         let now_ns = clock::now().0;
+        let mut reply = Reply::Served(());
         for stream in streams {
             let own = response.topics.iter().filter(|topic| topic.name.as_str() == stream.topic);
-            if own.flat_map(|topic| &topic.partitions).any(|one| one.error == ErrorCode::None) {
-                stream.acknowledge(sent_ns, now_ns);
-                unacknowledged = unacknowledged.saturating_sub(1);
+            match own.flat_map(|topic| &topic.partitions).next().map(|one| one.error) {
+                Some(ErrorCode::None) => stream.acknowledge(sent_ns, now_ns),
+                Some(error) if !matches!(reply, Reply::NotLeader) => reply = Reply::of_error(error),
+                _ => {}
             }
         }
-        Ok(unacknowledged == 0)
+        Ok(reply)
     }
 
-    /// Reads partition 0 of `topic` until the load is over, and returns its records' waits.
+    /// Reads the partition of `topic` until the load is over, and returns its records' waits.
     pub(super) fn consume(self, topic: &str) -> RecordWaits {
         let (mut connection, mut offset, mut waits) = (None, Offset::ZERO, RecordWaits::new());
         while !self.is_over.load(Ordering::Relaxed) {
-            match self.with(&mut connection, |client| fetch(client, topic, offset)).flatten() {
+            match self.with(topic, &mut connection, |client| self.fetch(client, topic, offset)) {
                 Some(bytes) => offset = take_in(&bytes, &mut waits).unwrap_or(offset),
                 None => thread::sleep(INTERVAL),
             }
@@ -156,34 +187,51 @@ impl LightClient<'_> {
         waits
     }
 
-    /// Calls `act` on `connection`, which is opened if necessary and closed after an error.
+    /// Returns the batches of the partition of `topic` from `offset` on.
+    fn fetch(
+        self,
+        client: &mut Client,
+        topic: &str,
+        offset: Offset,
+    ) -> Result<Reply<Vec<u8>>, ClientError> {
+        let partitions = vec![FetchPartition::plain(self.partition, offset, FETCH_BYTES_MAX)];
+        let topic = TopicRef { name: topic.to_owned().into(), id: TopicId::ZERO };
+        let topics = vec![FetchTopic { topic, partitions }];
+        let request = FetchRequest::plain(millis(FETCH_WAIT), FETCH_BYTES_MAX, topics);
+        let response = client.request(FETCH_VERSION, request)?;
+        Ok(match response.topics.iter().flat_map(|topic| &topic.partitions).next() {
+            Some(one) if one.error == ErrorCode::None => Reply::Served(one.records.concat()),
+            Some(one) => Reply::of_error(one.error),
+            None => Reply::Refused,
+        })
+    }
+
+    /// Calls `act` on `connection`, and returns what the leader served. If necessary, a connection
+    /// to the leader in `topic` is opened first. It is closed after an error, or if the leader has
+    /// changed.
     fn with<T>(
         self,
+        topic: &str,
         connection: &mut Option<Client>,
-        act: impl FnOnce(&mut Client) -> Result<T, ClientError>,
+        act: impl FnOnce(&mut Client) -> Result<Reply<T>, ClientError>,
     ) -> Option<T> {
-        let timeout = self.request_timeout + RESPONSE_MARGIN;
-        let mut client = match connection.take() {
-            Some(client) => client,
-            None => Client::connect(&self.leader.to_string(), timeout).ok()?,
+        let Some(mut client) = connection.take().or_else(|| self.connect(topic)) else {
+            thread::sleep(RECONNECT_BACKOFF);
+            return None;
         };
-        let outcome = act(&mut client).ok()?;
+        let served = match act(&mut client).ok()? {
+            Reply::Served(served) => Some(served),
+            Reply::Refused => None,
+            Reply::NotLeader => return None,
+        };
         *connection = Some(client);
-        Some(outcome)
+        served
     }
-}
 
-/// Returns the batches of partition 0 of `topic` from `offset` on, or `None` if the leader
-/// responded with an error.
-fn fetch(client: &mut Client, topic: &str, offset: Offset) -> Result<Option<Vec<u8>>, ClientError> {
-    let partitions = vec![FetchPartition::plain(PartitionId(0), offset, FETCH_BYTES_MAX)];
-    let topic = TopicRef { name: topic.to_owned().into(), id: TopicId::ZERO };
-    let topics = vec![FetchTopic { topic, partitions }];
-    let request = FetchRequest::plain(millis(FETCH_WAIT), FETCH_BYTES_MAX, topics);
-    let response = client.request(FETCH_VERSION, request)?;
-    let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-    let served = partitions.find(|partition| partition.error == ErrorCode::None);
-    Ok(served.map(|partition| partition.records.concat()))
+    fn connect(self, topic: &str) -> Option<Client> {
+        let leader = leader_address(self.bootstrap, topic, self.partition, METADATA_TIMEOUT)?;
+        Client::connect(&leader, self.request_timeout + RESPONSE_MARGIN).ok()
+    }
 }
 
 /// Adds the waits of the records in `bytes`, and returns the offset after the last batch. A record

@@ -1,11 +1,12 @@
-//! Runs a cell whose followers are paused once for many seconds, under
+//! Runs a cell in which brokers fail once for many seconds, under
 //! [`Method::follows_long_outage`](super::slices::Method::follows_long_outage).
 //!
 //! Beside the load and its faults, [`light_clients`] write and read with `acks=all`, and a thread
-//! samples the leader and the readers. [`course`] decides from those samples when the load ends.
+//! samples the ISRs and the readers. [`course`] decides from those samples when the load ends.
 
 mod course;
 mod light_clients;
+mod restart;
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -15,10 +16,11 @@ use std::time::{Duration, Instant};
 
 use self::course::{Course, Ending, Sample};
 use self::light_clients::LightClient;
-use crate::config::workload::Workload;
+pub(super) use self::restart::start_ahead;
+use crate::config::workload::{Fault, Role, Target, Workload};
 use crate::harness::runner::inject::LoadOutcome;
 use crate::harness::runner::run::RunError;
-use crate::kafka::types::BrokerId;
+use crate::kafka::types::{BrokerId, PartitionId};
 use crate::load::client::blocking::Client;
 use crate::load::client::cluster_view::describe;
 use crate::load::client::topics::{assigned, creatable};
@@ -49,18 +51,31 @@ pub(super) struct LongOutage<'a> {
     pub(super) workload: &'a Workload,
     pub(super) spec: &'a CellSpec,
     pub(super) controls: &'a Controls,
-    /// The address of the broker that leads every partition.
-    pub(super) leader: SocketAddr,
+    /// The address of broker 1, which the clients ask for metadata, and which no fault affects.
+    pub(super) bootstrap: SocketAddr,
     pub(super) stop: &'a AtomicBool,
     /// Returns whether the disks have written all that the run may write.
     pub(super) is_capped: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// Lets broker 1 lead every partition. The clients ask that broker for metadata, so it must not be
-/// one of the paused followers.
-pub(super) fn lead_from_one_broker(spec: &mut CellSpec) {
-    spec.assignment.retain(|replicas| replicas.first() == Some(&BrokerId(1)));
-    spec.brokers = 1;
+/// Returns the broker that `faults` name, or `None` if they affect followers.
+fn faulty_broker(faults: &[Fault]) -> Option<BrokerId> {
+    faults.iter().find_map(|fault| match fault.target {
+        Target::Node(Role::Broker(id)) => Some(id),
+        _ => None,
+    })
+}
+
+/// Spreads the leaders over all brokers if `faults` name a broker, and lets that broker lead the
+/// first partition, whose elections are timed. If they affect followers, broker 1 leads every
+/// partition.
+pub(super) fn place_leaders(spec: &mut CellSpec, faults: &[Fault]) {
+    if let Some(faulty) = faulty_broker(faults) {
+        spec.assignment.sort_by_key(|replicas| replicas.first() != Some(&faulty));
+    } else {
+        spec.assignment.retain(|replicas| replicas.first() == Some(&BrokerId(1)));
+        spec.brokers = 1;
+    }
 }
 
 impl LongOutage<'_> {
@@ -71,33 +86,42 @@ impl LongOutage<'_> {
     ) -> Result<LoadOutcome, RunError> {
         let [gated, other, separate] = &self.create_light_topics()?;
         let (halt, is_over) = (&AtomicBool::new(false), &AtomicBool::new(false));
-        let request_timeout = self.spec.request_timeout;
-        let client = LightClient { leader: self.leader, request_timeout, is_over };
+        let (bootstrap, request_timeout) = (self.bootstrap, self.spec.request_timeout);
         thread::scope(|scope| {
             let _ending = SetOnDrop(is_over);
-            let shared = move || client.produce([gated, other]);
-            let shared = threads::start_in(scope, "light producer", shared);
-            let alone = move || client.produce([separate]);
-            let alone = threads::start_in(scope, "light producer", alone);
-            let reader = threads::start_in(scope, "light consumer", move || client.consume(gated));
+            let start_clients = |partition: PartitionId| {
+                let client = LightClient { bootstrap, partition, request_timeout, is_over };
+                let shared = move || client.produce([gated, other]);
+                let alone = move || client.produce([separate]);
+                Ok((
+                    threads::start_in(scope, "light producer", shared)?,
+                    threads::start_in(scope, "light producer", alone)?,
+                    threads::start_in(scope, "light consumer", move || client.consume(gated))?,
+                ))
+            };
+            let clients = (0..self.light_partitions()).map(PartitionId).map(start_clients);
+            let clients: Vec<_> = clients.collect::<Result<_, _>>().map_err(RunError::Thread)?;
             let watch = threads::start_in(scope, "outage watch", || self.watch(halt, is_over));
-            let (shared, alone) =
-                (shared.map_err(RunError::Thread)?, alone.map_err(RunError::Thread)?);
-            let (reader, watch) =
-                (reader.map_err(RunError::Thread)?, watch.map_err(RunError::Thread)?);
+            let watch = watch.map_err(RunError::Thread)?;
 
             let mut driven = drive(halt)?;
             is_over.store(true, Ordering::Relaxed);
-            let ([writes, other_writes], [separate_writes]) = (join(shared), join(alone));
-            driven.load.long_outage = Some(LongOutageEvidence {
-                writes,
-                reads: join(reader),
-                other_writes,
-                separate_writes,
-                ..join(watch)
-            });
+            let mut evidence = join(watch);
+            for (shared, alone, reader) in clients {
+                let ([writes, other_writes], [separate_writes]) = (join(shared), join(alone));
+                evidence.writes.extend(writes);
+                evidence.reads.extend(join(reader));
+                evidence.other_writes.extend(other_writes);
+                evidence.separate_writes.extend(separate_writes);
+            }
+            driven.load.long_outage = Some(evidence);
             Ok(driven)
         })
+    }
+
+    /// Returns the number of partitions of each light topic, which is one for each leader.
+    fn light_partitions(&self) -> i32 {
+        self.spec.assignment.len().min(self.spec.partitions as usize) as i32
     }
 
     /// Creates the light clients' topics on the replicas of the load, and returns their names. The
@@ -111,15 +135,16 @@ impl LongOutage<'_> {
                 settings.retain(|(key, _)| key != MIN_ISR_KEY);
                 settings.push((MIN_ISR_KEY.to_owned(), "1".to_owned()));
             }
-            let topic = creatable(name, (1, spec.replication_factor), &settings);
+            let topic =
+                creatable(name, (self.light_partitions(), spec.replication_factor), &settings);
             assigned(topic, &self.spec.assignment)
         };
-        let mut client = Client::connect(&self.leader.to_string(), spec.setup_timeout)?;
+        let mut client = Client::connect(&self.bootstrap.to_string(), spec.setup_timeout)?;
         client.create_topics(names.iter().enumerate().map(topic).collect())?;
         Ok(names)
     }
 
-    /// Samples the leader and the readers until the load is over, and sets `halt` to end it.
+    /// Samples the ISRs and the readers until the load is over, and sets `halt` to end it.
     fn watch(&self, halt: &AtomicBool, is_over: &AtomicBool) -> LongOutageEvidence {
         let tap = &*self.controls.tap;
         let (mut course, mut ending) = (self.course(), None);
@@ -143,6 +168,7 @@ impl LongOutage<'_> {
         let instant_ns = |at: Duration| tap.measured_from().plus(at).0;
         LongOutageEvidence {
             shrunk_ns: course.shrunk_at.map(instant_ns),
+            smallest_isr: course.smallest_isr,
             incomplete_ns: course.incomplete_at.map(instant_ns),
             has_recovered: ending == Some(Ending::Recovered),
             ..LongOutageEvidence::default()
@@ -160,13 +186,16 @@ impl LongOutage<'_> {
     }
 
     fn sample(&self, tap: &Tap) -> Sample {
-        let described = describe(self.leader, Some(&self.spec.topic), DESCRIBE_TIMEOUT);
+        let described = describe(self.bootstrap, Some(&self.spec.topic), DESCRIBE_TIMEOUT);
         let partitions = described.map(|cluster| cluster.partitions).unwrap_or_default();
-        let sizes = partitions.iter().map(|partition| partition.isr.len());
+        let faulty = faulty_broker(&self.workload.faults);
+        // A broker with a slow disk stays the leader of its own partitions.
+        let followed = partitions.iter().filter(|one| faulty.is_none() || one.leader != faulty);
         Sample {
             at: clock::now().since(tap.measured_from()),
             read_wait: tap.take_longest_read(),
-            isr_sizes: sizes.clone().min().zip(sizes.max()),
+            smallest_isr: partitions.iter().map(|partition| partition.isr.len()).min(),
+            largest_isr: followed.map(|partition| partition.isr.len()).max(),
         }
     }
 }
