@@ -8,7 +8,7 @@ use ackmark::internals::report::html::{self, Source};
 use ackmark::internals::report::terminal;
 use ackmark::internals::results::folder;
 use ackmark::internals::results::isr::{AroundStalls, Interval, Isr, Partition, Stalls};
-use ackmark::internals::results::schema::{Cell, RunResult, Warning};
+use ackmark::internals::results::schema::{Cell, Event, RunResult, Warning};
 use expect_test::expect_file;
 use serde_json::Value;
 
@@ -224,6 +224,24 @@ fn two_hundred_cells_stay_small() {
     let page = page_of(&result);
     assert!(page.len() < BYTES_MAX, "{} bytes", page.len());
     assert!(follow_all_figures(&result) > 200 * 50);
+}
+
+#[test]
+fn the_delay_of_an_injected_fault_is_not_the_cost_of_durability() {
+    let mut result = paced();
+    let claims = |result: &RunResult| {
+        let page = page_of(result);
+        ["Durability adds", "Durability ladder"].map(|claim| page.matches(claim).count())
+    };
+    let for_both_acks = claims(&result);
+    assert!(for_both_acks.iter().all(|count| *count > 0));
+    for cell in result.cells.iter_mut().filter(|cell| cell.factors.acks == "all") {
+        let (kind, what) = ("slow-sync".to_owned(), "broker-1 syncs 400ms slower".to_owned());
+        let slow_disk = Event { at_us: 0, kind, what, until_us: Some(2_000_000), back_us: None };
+        cell.repeats[0].events.push(slow_disk);
+    }
+    assert_eq!(claims(&result), for_both_acks.map(|count| count / 2));
+    assert!(page_of(&result).contains("The longest wait was"));
 }
 
 #[test]

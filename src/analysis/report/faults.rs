@@ -1,12 +1,19 @@
 //! Describes the effect of faults on a cell: how long a failover took, and which records were lost.
 
-use crate::analysis::results::schema::{Cell, Check};
-use crate::analysis::statistics::median::middle_pair;
+use crate::analysis::results::schema::{Cell, Check, Repeat};
+use crate::analysis::statistics::median::median;
 
 use super::numbers;
 
 /// The consecutive phases from the loss of a leader to the first acknowledgement.
 const PARTS: [&str; 5] = ["detection", "election", "propagation", "client", "answer"];
+
+/// Returns the median length of the failover interval `name` over all losses of a leader in
+/// `repeats`, or `None` if none of them has that interval.
+pub(super) fn failover_median_ns(repeats: &[Repeat], name: &str) -> Option<f64> {
+    let losses = repeats.iter().flat_map(|repeat| &repeat.failovers);
+    median(losses.filter_map(|loss| Some(*loss.took_ns.get(name)? as f64)))
+}
 
 /// Describes the cell's leader failovers: where the new leaders came from, and the median and
 /// maximum time of each phase. Returns `None` if no leader was lost.
@@ -23,13 +30,9 @@ pub fn failover(cell: &Cell) -> Option<String> {
     let leaderless = losses.iter().filter(|loss| loss.successor.is_none()).count();
     let none = (leaderless > 0).then(|| format!("{leaderless} none"));
     let successors: Vec<String> = successors.chain(none).collect();
-    let median = |name: &str| {
-        let took = losses.iter().filter_map(|loss| Some(*loss.took_ns.get(name)? as f64));
-        middle_pair(took).map(|(_, upper)| upper as u64)
-    };
     let shown = |name: &str, label: &str| {
         let interval = cell.failover.iter().find(|interval| interval.name == name)?;
-        let p50_ns = interval.latency.percentiles_ns.get("p50").copied().or(median(name))?;
+        let p50_ns = failover_median_ns(&cell.repeats, name)? as u64;
         let max = interval.latency.max_ns.map_or(String::new(), numbers::latency);
         Some(format!("{label} {} (max {max})", numbers::latency(p50_ns)))
     };

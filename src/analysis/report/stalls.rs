@@ -131,6 +131,7 @@ fn table(cells: &[(&str, &Cell)], rows: usize, has_other_work: bool) -> Option<T
         ]);
         let what = match cause {
             _ if is_planned(cell, stall) => "the workload paused it",
+            Cause::IsrChange if is_injected(cell, stall) => "an injected fault caused it",
             Cause::Device | Cause::SegmentWait if has_other_work => {
                 "repeat without the other work on the disk"
             }
@@ -144,6 +145,10 @@ fn table(cells: &[(&str, &Cell)], rows: usize, has_other_work: bool) -> Option<T
     let count = cells.iter().map(|(_, cell)| cell.stall_count()).fold(0, u64::saturating_add);
     let title = format!("The worst {} of {count} periods of late records", rows.len());
     Some(table.titled(title).with_note(advice.join("\n")))
+}
+
+fn is_injected(cell: &Cell, stall: &Stall) -> bool {
+    cell.repeats.iter().any(|repeat| repeat.repeat == stall.repeat && stall.is_injected(repeat))
 }
 
 /// Returns whether `stall` was caused by a `pause` fault that the workload injected into the

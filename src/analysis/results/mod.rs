@@ -6,6 +6,7 @@
 //!   of every release to the same types.
 //! - [`described`] records the workload, and [`measured`] turns histograms into a [`schema::Cell`].
 //!   [`isr`], [`group`] and [`traffic`] add ISR changes, rebalances and cross-zone bytes.
+//!   `waits` finds the clients' longest waits, and `injected` relates a wait to the faults.
 //!   [`sweeps`] and [`knee`] relate cells by rate.
 //! - [`folder`] writes `results/NAME/TIME` atomically, and [`packed`] compresses it.
 //!   [`percentiles`] writes `.hgrm` files and [`omb`] the OpenMessaging Benchmark format.
@@ -23,6 +24,7 @@ pub mod devices;
 mod editions;
 pub mod folder;
 pub mod group;
+pub(crate) mod injected;
 pub mod isr;
 pub mod knee;
 pub mod measured;
@@ -48,4 +50,5 @@ pub mod sweeps;
 pub mod time;
 pub mod traffic;
 mod validity;
+pub(crate) mod waits;
 mod warnings;

@@ -8,8 +8,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::injected::Origin;
 use super::measured::Measured;
-use super::schema::Cell;
+use super::schema::{Cell, Repeat};
 use super::steady::SteadyWindow;
 use crate::kafka::types::{Acks, LogLayout, MonotonicTime};
 use crate::runtime::measure::around;
@@ -147,6 +148,12 @@ impl Stall {
         Cause::named(&self.cause)
     }
 
+    /// Returns whether a fault of `repeat` caused this stall.
+    pub(crate) fn is_injected(&self, repeat: &Repeat) -> bool {
+        let calm_ns = repeat.longest_write.and_then(|wait| wait.calm_ns);
+        matches!(repeat.origin(self.at_us, self.worst_ns, calm_ns), Origin::Caused(_))
+    }
+
     /// Returns whether `outage` covers at least half of the stall's longest wait. `outage` is in
     /// nanoseconds since the measured period began, and `load_ns` is the length of the measured
     /// period.
@@ -165,7 +172,7 @@ impl Stall {
 }
 
 /// Refines the causes of the cell's stalls with what is known only once the cluster has stopped:
-/// its log layout, failovers and ISR changes.
+/// its log layout, failovers, ISR changes and injected faults.
 pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
     let layout = cell.storage.as_ref().map(|storage| storage.log_layout.as_str());
     let has_journal = layout == Some(LogLayout::Journal.name());
@@ -173,6 +180,7 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
         let measured = repeats.iter().find(|measured| measured.repeat == window.repeat);
         let outages = measured.map(|measured| outages(measured, acks)).unwrap_or_default();
         let load_ns = measured.map_or(0, |measured| (measured.measured_s * 1e9) as u64);
+        let repeat = cell.repeats.iter().find(|repeat| repeat.repeat == window.repeat);
         let unlisted = &mut window.unlisted_late_records;
         if has_journal && let Some(records) = unlisted.remove(Cause::RollFlush.name()) {
             *unlisted.entry(Cause::Checkpoint.name().to_owned()).or_default() += records;
@@ -182,6 +190,11 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
             let (cause, broker) = match (stall.cause(), outage) {
                 (Cause::RollFlush, _) if has_journal => (Cause::Checkpoint, stall.broker),
                 (Cause::Unknown, Some((_, cause, broker))) => (*cause, *broker),
+                (Cause::Unknown, None)
+                    if repeat.is_some_and(|repeat| stall.is_injected(repeat)) =>
+                {
+                    (Cause::InjectedFault, stall.broker)
+                }
                 _ => continue,
             };
             (stall.cause, stall.broker) = (cause.name().to_owned(), broker);
@@ -218,7 +231,7 @@ fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i3
 }
 
 impl Cell {
-    fn windows(&self) -> &[SteadyWindow] {
+    pub(super) fn windows(&self) -> &[SteadyWindow] {
         self.steady_state.as_ref().map_or(&[], |state| &state.windows)
     }
 
@@ -304,6 +317,8 @@ fn shares_over(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::analysis::results::folder;
+    use crate::analysis::results::injected::tests::fault;
 
     const MS: u64 = 1_000_000;
 
@@ -347,6 +362,26 @@ mod tests {
         };
         let cases = [(995, 1_020), (1_030, 1_100), (995, 2_000), (100, 1_100)];
         assert_eq!(cases.map(explains), [true, true, false, false]);
+    }
+
+    #[test]
+    fn an_injected_fault_explains_only_its_own_stall_of_unknown_cause() {
+        let result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let mut cell = result.cells[0].clone();
+        cell.repeats[0].events = vec![fault("kill", 1_000..3_000)];
+        let stalls = vec![
+            stall(Cause::Unknown, 900, 1),
+            stall(Cause::MachinePaused, 900, 1),
+            Stall { at_us: 2_500_000, ..stall(Cause::Unknown, 3, 1) },
+            Stall { at_us: 5_000_000, ..stall(Cause::Unknown, 900, 1) },
+        ];
+        let window = SteadyWindow { repeat: cell.repeats[0].repeat, stalls, ..Default::default() };
+        cell.steady_state.get_or_insert_default().windows = vec![window];
+        complete(&mut cell, Acks::All, &[]);
+        assert_eq!(
+            cell.stalls().map(Stall::cause).collect::<Vec<_>>(),
+            [Cause::InjectedFault, Cause::MachinePaused, Cause::Unknown, Cause::Unknown]
+        );
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub(crate) fn lower_median(values: impl IntoIterator<Item = f64>) -> Option<f64>
 }
 
 /// Returns the two middle values, which are the same value for an odd count.
-pub(crate) fn middle_pair(values: impl IntoIterator<Item = f64>) -> Option<(f64, f64)> {
+fn middle_pair(values: impl IntoIterator<Item = f64>) -> Option<(f64, f64)> {
     let mut values: Vec<_> = values.into_iter().collect();
     values.sort_unstable_by(f64::total_cmp);
     Some((values[values.len().checked_sub(1)? / 2], values[values.len() / 2]))

@@ -25,3 +25,17 @@ fn a_paused_broker_is_named_in_the_result_and_the_reports() {
     let page = html::render(&[Source { name: "t", result: &ended.result() }]);
     assert!(page.contains(">A</span>") && page.contains(", stopped broker"), "no flag");
 }
+
+#[test]
+fn the_stall_after_a_kill_has_a_cause_and_begins_the_conclusion() {
+    let (ended, stalls) =
+        run("fault = { kind = 'kill', target = 'follower', at = '300ms', for = '1500ms' }\n\
+         matrix = { acks = 1, durability = 'page-cache', rate = '200/s', partitions = 6 }");
+    let worst = stalls.iter().max_by_key(|stall| stall.worst_ns);
+    assert_eq!(worst.map(|stall| stall.cause.as_str()), Some("injected_fault"), "{stalls:?}");
+    let report = ended.report().split_whitespace().collect::<Vec<_>>().join(" ");
+    let (conclusion, _) = report.split_once("The ack p50").expect("a conclusion");
+    for words in ["The longest wait was", "It was caused by the fault", "(follower) killed"] {
+        assert!(conclusion.contains(words), "{words}: {conclusion}");
+    }
+}

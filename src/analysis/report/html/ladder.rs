@@ -42,7 +42,8 @@ pub fn is_synced(durability: &str) -> bool {
 }
 
 /// Returns the table that orders the durability modes of `slice` by their guarantee, or `None` if
-/// it has fewer than two modes with a median or they ran at different rates.
+/// it has fewer than two modes with a median or they ran at different rates. Cells with faults are
+/// left out, because their latency is not the cost of their guarantee.
 pub fn table(slice: &Slice<'_>) -> Option<Block> {
     if !slice.is_of_one_rate() {
         return None;
@@ -50,7 +51,7 @@ pub fn table(slice: &Slice<'_>) -> Option<Block> {
     let mut steps: Vec<(u8, &Cell, &str)> = slice
         .entries
         .iter()
-        .filter(|entry| p(entry.cell, "p50").is_some())
+        .filter(|entry| p(entry.cell, "p50").is_some() && !entry.cell.has_faults())
         .filter(|entry| slice.series(entry).name == entry.cell.factors.durability)
         .filter_map(|entry| {
             let rung = rung(&entry.cell.factors.durability)?;

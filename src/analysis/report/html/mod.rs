@@ -112,7 +112,7 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
     // The HTML report's own summary sentences assume a steady load, so for a run with faults they
     // are preceded by the terminal report's conclusion.
     let mut summary = conclusion::of(result);
-    summary.retain(|_| !result.workload.fault.is_empty());
+    summary.retain(|_| result.cells.iter().any(Cell::has_faults));
     summary.extend(summaries.chain([cells::eventful(run, result)]));
     add("summary", "Summary", summary);
     add("events", "Events", vec![outages::section(&[result])]);

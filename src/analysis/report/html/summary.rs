@@ -72,6 +72,9 @@ fn several_modes(slice: &Slice<'_>) -> bool {
 }
 
 fn price(synced: &Entry<'_>, cached: &Entry<'_>) -> String {
+    if synced.cell.has_faults() || cached.cell.has_faults() {
+        return "The difference includes the effect of the injected faults.".to_owned();
+    }
     let sides = p(synced.cell, "p50").zip(p(cached.cell, "p50"));
     sides.map_or(String::new(), |(synced, cached)| {
         format!(

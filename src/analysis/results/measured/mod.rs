@@ -396,6 +396,8 @@ fn repeat(measured: &Measured) -> schema::Repeat {
         intervals: measured.intervals.clone(),
         events: measured.events.clone(),
         failovers: measured.failovers.clone(),
+        longest_write: None,
+        longest_read: None,
         check: measured.check.clone(),
         group: measured.group.as_ref().map(|watched| {
             let from_ns = measured.measured_from_ns.unwrap_or(0);

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Counts, ErrorCount, GroupRepeat, Latency, Status};
+use crate::analysis::results::waits::LongestWait;
 
 /// One repeat of a cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -48,6 +49,14 @@ pub struct Repeat {
     /// time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failovers: Vec<Failover>,
+    /// The longest wait for an acknowledgement. It is absent without faults, and in results of older
+    /// releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) longest_write: Option<LongestWait>,
+    /// The longest wait until a consumer received a record. It is absent without faults, and in
+    /// results of older releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) longest_read: Option<LongestWait>,
     /// The audit's findings about lost, duplicated and reordered records; absent without faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,

@@ -63,6 +63,7 @@ causes! {
     Driver = "driver", "late load generator", "give the load generator more threads, or its own host";
     IsrChange = "isr_change", "ISR change", "find out why a replica fell behind";
     Failover = "failover", "leader failover", "lower session_timeout";
+    InjectedFault = "injected_fault", "injected fault", "see the workload's [[fault]] tables";
     Unknown = "unknown", "unknown", "see in which stage the records waited";
 }
 

@@ -224,6 +224,8 @@ impl Trace {
             intervals: measured.intervals.clone(),
             events: Vec::new(),
             failovers: Vec::new(),
+            longest_write: None,
+            longest_read: None,
             check: None,
             group: None,
             nodes,

@@ -1,4 +1,4 @@
-//! States the p50 and the p99 of the acknowledgement latency, with which a conclusion begins.
+//! States the p50 and the p99 of the acknowledgement latency.
 
 use super::factor::{self, Comparison};
 use super::metrics::{self, Metric};
@@ -37,9 +37,13 @@ pub(super) fn of(result: &RunResult) -> Block {
             blocks
         }
     };
-    if !result.workload.fault.is_empty() {
-        blocks.push(Block::note("These latencies include the periods of the injected faults."));
-    }
+    blocks.push(Block::note(match cells.iter().filter(|cell| cell.has_faults()).count() {
+        0 => "",
+        count if count == cells.len() => {
+            "These latencies include the periods of the injected faults."
+        }
+        _ => "The latencies of the cells with injected faults include the periods of those faults.",
+    }));
     Block::group(blocks)
 }
 

@@ -1,9 +1,9 @@
 //! The metrics that a conclusion can state, and which of them answer a run's question.
 
-use crate::analysis::report::numbers;
+use super::wait;
+use crate::analysis::report::{faults, numbers};
 use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
-use crate::analysis::statistics::median::median;
 
 /// A consumer counts as having fallen behind if it received less than this fraction of the
 /// acknowledged records.
@@ -50,20 +50,19 @@ pub(super) fn acknowledgement() -> [Metric; 2] {
 
 /// Returns the metrics that may follow the acknowledgement latency, the most telling first.
 pub(super) fn others(result: &RunResult) -> Vec<Metric> {
-    if result.workload.fault.is_empty() {
+    if !result.cells.iter().any(Cell::has_faults) {
         return vec![rebalance(), throughput()];
     }
     let mut metrics: Vec<Metric> = consumer_throughput(result).into_iter().collect();
-    metrics.extend([rebalance(), failover(), throughput()]);
-    // If a fault took a node away, the end-to-end p99 only repeats the length of that fault.
-    if !result.cells.iter().any(has_lost_a_node) {
-        metrics.push(consumed("p99"));
-    }
+    metrics.extend([rebalance(), failover(), throughput(), consumed("p99")]);
     metrics
 }
 
-fn has_lost_a_node(cell: &Cell) -> bool {
-    !cell.outages().is_empty() || cell.repeats.iter().any(|repeat| !repeat.failovers.is_empty())
+/// Returns the longest wait of any client of a cell. `scope` begins the metric's sentence.
+pub(super) fn longest_wait(scope: &str) -> Metric {
+    Metric::new(&format!("{scope}, the longest wait"), time, |cell, _| {
+        Some(wait::longest(cell)?.length_ns as f64)
+    })
 }
 
 fn repeats<'a>(cell: &'a Cell, only: Option<&'a Repeat>) -> &'a [Repeat] {
@@ -104,8 +103,7 @@ fn throughput() -> Metric {
 
 fn failover() -> Metric {
     Metric::new("The median time from a leader's loss to the next ack", time, |cell, only| {
-        let losses = repeats(cell, only).iter().flat_map(|repeat| &repeat.failovers);
-        median(losses.filter_map(|loss| Some(*loss.took_ns.get("acknowledged")? as f64)))
+        faults::failover_median_ns(repeats(cell, only), "acknowledged")
     })
 }
 

@@ -1,15 +1,17 @@
 //! The conclusion with which a run's report begins.
 //!
-//! After any loss of records, it gives the acknowledgement's `latency`. If some cells switch off the
-//! min-ISR gate or the wait for the controller, it then says what that rule adds to an outage. The
-//! other `metrics` that apply come last. They are compared by the `factor` (a setting that the
-//! workload varies) that tells the cells apart, or else given as a range over all cells.
+//! After any loss of records, a run with faults begins with the longest `wait` and its cause. If
+//! some cells switch off the min-ISR gate or the wait for the controller, it then says what that
+//! rule adds to an outage. The acknowledgement's `latency` follows, and the other `metrics` that
+//! apply come last. They are compared by the `factor` (a setting that the workload varies) that
+//! tells the cells apart, or else given as a range over all cells.
 
 mod factor;
 mod latency;
 mod metrics;
 #[cfg(test)]
 mod tests;
+mod wait;
 
 use std::collections::BTreeSet;
 
@@ -35,9 +37,9 @@ pub(crate) fn of(result: &RunResult) -> Vec<Block> {
         return vec![broken_guarantee(result), Block::paragraph("No cell ran to completion.")];
     }
     let losses = stated(result, metrics::lost_records(result).as_slice());
-    let mut blocks = vec![broken_guarantee(result), ruling(result), losses, latency::of(result)];
+    let mut blocks = vec![broken_guarantee(result), ruling(result), losses, wait::of(result)];
     blocks.extend(outages::rule_sentences(&[result]).into_iter().map(Block::Paragraph));
-    blocks.extend([stated(result, &metrics::others(result)), limits(result)]);
+    blocks.extend([latency::of(result), stated(result, &metrics::others(result)), limits(result)]);
     blocks
 }
 
@@ -45,7 +47,10 @@ pub(crate) fn of(result: &RunResult) -> Vec<Block> {
 pub(crate) fn of_set(results: &[RunResult]) -> Vec<Block> {
     let rules = outages::rule_sentences(&results.iter().collect::<Vec<_>>());
     let headlines = results.iter().map(broken_guarantee).chain(results.iter().map(ruling));
-    headlines.chain(rules.into_iter().map(Block::Paragraph)).collect()
+    headlines
+        .chain([wait::of_set(results)])
+        .chain(rules.into_iter().map(Block::Paragraph))
+        .collect()
 }
 
 fn ruling(result: &RunResult) -> Block {

@@ -3,10 +3,14 @@ use serde_json::json;
 
 use super::*;
 use crate::analysis::report::document::{UNLIMITED, text};
+use crate::analysis::report::faults;
+use crate::analysis::results::folder;
+use crate::analysis::results::injected::tests::fault;
 use crate::analysis::results::observed::{Observation, Verdict};
-use crate::analysis::results::outages::Outage;
 use crate::analysis::results::schema::Check;
+use crate::analysis::results::stalls::{Cause, Stall};
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
+use crate::analysis::results::waits::LongestWait;
 
 /// A result whose cells have two repeats and an ack p50 of 100 us, 200 us and so on.
 fn result_of(count: usize, vary: impl Fn(usize, &mut Cell)) -> RunResult {
@@ -150,25 +154,104 @@ fn a_long_sweep_names_its_first_lowest_and_highest_value() {
     );
 }
 
-#[test]
-fn the_end_to_end_p99_is_left_out_where_it_would_repeat_an_outage() {
-    let conclusion = |outages: usize| {
-        let mut result = result_of(2, |index, cell| {
-            cell.factors.hwm_gate = ["kip966", "soft"][index].to_owned();
-            cell.latency.consumed.percentiles_ns.insert("p99".to_owned(), 100_000_000);
-            let outages = vec![Outage::default(); outages];
-            let window = SteadyWindow { outages, ..SteadyWindow::default() };
-            cell.steady_state = Some(SteadyState::new(window, &[], Vec::new()));
-        });
-        result.workload.fault.push([("kind".to_owned(), json!("pause"))].into());
-        concluded(&result)
-    };
-    for (outages, has_end_to_end) in [(0, true), (1, false)] {
-        let conclusion = conclusion(outages);
-        assert!(conclusion.starts_with("The time until a write is ack"), "{conclusion}");
-        assert!(conclusion.contains("the periods of the injected faults"), "{conclusion}");
-        assert_eq!(conclusion.contains("end-to-end p99"), has_end_to_end, "{conclusion}");
+/// Stops a broker in each repeat of `cell` from 1 s to 4 s. In the last repeat, the producers and
+/// the consumers wait for `waits_ms` from `at_ms`.
+fn restart(cell: &mut Cell, at_ms: u64, waits_ms: [u64; 2]) {
+    for repeat in &mut cell.repeats {
+        repeat.events = vec![fault("stop", 1_000..4_000)];
+        (repeat.acknowledged.max_ns, repeat.consumed.max_ns) = (None, None);
     }
+    let last = &mut cell.repeats[1];
+    [last.longest_write, last.longest_read] = waits_ms.map(|ms| {
+        let (at_us, length_ns, calm_ns) = (at_ms * 1_000, ms * 1_000_000, Some(20_000_000));
+        Some(LongestWait { at_us, length_ns, unfinished: false, calm_ns })
+    });
+    let window = SteadyWindow { repeat: last.repeat, ..SteadyWindow::default() };
+    cell.steady_state = Some(SteadyState::new(window, &[], Vec::new()));
+}
+
+#[test]
+fn a_run_with_faults_begins_with_the_longest_wait_of_the_cells_that_had_them() {
+    let result = result_of(3, |index, cell| match index {
+        0 => restart(cell, 1_000, [12, 15]),
+        1 => restart(cell, 1_020, [12, 3_300]),
+        _ => cell.repeats[0].consumed.max_ns = Some(9_000_000_000),
+    });
+    let expected = "The longest wait was 3.30 s, for the consumers with cell 1; for the producers \
+                    it was 12.0 ms. It was caused by the fault injected from 1.00 s to 4.00 s of \
+                    repeat 1: broker-2 got stop.";
+    let conclusion = concluded(&result);
+    let others = "In the other cell with faults, the longest wait is 15.0 ms (cell 0). The time";
+    assert!(conclusion.starts_with(&format!("{expected} {others}")), "{conclusion}");
+    assert!(conclusion.contains("of the cells with injected faults include"), "{conclusion}");
+    let of_set = text(&of_set(&[result_of(1, vary_gate), result]), UNLIMITED);
+    assert!(of_set.starts_with("The longest wait was 3.30 s, for the consumers with cell 1 in "));
+}
+
+#[test]
+fn a_wait_is_blamed_on_a_fault_only_with_evidence() {
+    let conclusion = |at_ms: u64, wait_ms: u64, stall_cause: Cause| {
+        concluded(&result_of(1, |_, cell| {
+            restart(cell, at_ms, [wait_ms; 2]);
+            let (at_us, worst_ns) = (at_ms * 1_000, wait_ms * 1_000_000);
+            let cause = stall_cause.name().to_owned();
+            let stall = Stall { at_us, worst_ns, duration_ns: worst_ns, cause, ..Stall::default() };
+            cell.steady_state.as_mut().unwrap().windows[0].stalls.push(stall);
+        }))
+    };
+    for (at_ms, wait_ms, cause, words) in [
+        (
+            1_000,
+            900,
+            Cause::Unknown,
+            "the producers and the consumers with cell 0. It was caused by the fault",
+        ),
+        (1_000, 900, Cause::MachinePaused, "It was caused by a pause of the whole machine"),
+        (1_000, 4, Cause::Unknown, "No injected fault delayed a record by 10 ms or more."),
+        (2_500, 30, Cause::Unknown, "got stop. Outside the faults, the longest wait was 20.0 ms."),
+        (6_000, 900, Cause::Unknown, "It began while no injected fault was in effect."),
+    ] {
+        let conclusion = conclusion(at_ms, wait_ms, cause);
+        assert!(conclusion.contains(words), "{conclusion}");
+    }
+}
+
+#[test]
+fn records_that_were_never_sent_count_as_waiting_and_other_faults_are_named() {
+    let conclusion = concluded(&result_of(1, |_, cell| {
+        restart(cell, 1_000, [2, 2]);
+        cell.counts.failed_records = 7;
+        let repeat = &mut cell.repeats[1];
+        repeat.events.push(fault("kill", 2_000..10_000));
+        (repeat.measured_s, repeat.counts.unsent_records) = (10.0, 16_000);
+    }));
+    let expected = "The longest wait was at least 8.00 s, for the producers with cell 0. It was \
+                    caused by the fault injected from 2.00 s to 10.00 s of repeat 1: broker-2 got \
+                    kill. The wait also overlapped another fault, from 1.00 s to 4.00 s: broker-2 \
+                    got stop. The producers gave up on 7 of the records";
+    assert!(conclusion.starts_with(expected), "{conclusion}");
+}
+
+#[test]
+fn a_stored_failover_has_its_fault_one_median_and_the_end_to_end_p99() {
+    let path = "fixtures/releases/be93aa37/results/failover-elr/result.json.gz";
+    let mut result = folder::load(path.as_ref()).unwrap();
+    let conclusion = concluded(&result);
+    assert!(conclusion.contains("one of the injected faults (`cut` and `kill`)."), "{conclusion}");
+    assert!(conclusion.contains("The end-to-end p99 is 2.27 s"), "{conclusion}");
+
+    let cell = &mut result.cells[0];
+    cell.repeats.truncate(1);
+    let repeat = &mut cell.repeats[0];
+    repeat.consumed.max_ns = None;
+    repeat.failovers.truncate(2);
+    for (failover, took_ns) in repeat.failovers.iter_mut().zip([1_070_000_000, 730_000_000]) {
+        failover.took_ns.insert("acknowledged".to_owned(), took_ns);
+    }
+    let conclusion = concluded(&result);
+    assert!(conclusion.contains("from 1.50 s to 3.50 s: broker-1 (leader) killed"), "{conclusion}");
+    assert!(conclusion.contains("to the next ack is 900 ms"), "{conclusion}");
+    assert!(faults::failover(&result.cells[0]).unwrap().contains("first ack 900 ms"));
 }
 
 #[test]
@@ -244,7 +327,7 @@ fn a_consumer_that_falls_behind_under_faults_is_named() {
                 cell.periods.push(serde_json::from_value(period).unwrap());
             }
         });
-        result.workload.fault.push([("kind".to_owned(), json!("delay"))].into());
+        result.cells[0].repeats[0].events.push(fault("delay", 0..11_000));
         concluded(&result)
     };
     let expected = "The consumer's throughput in the first 10 s is 200 records/s with \
@@ -261,7 +344,7 @@ fn lost_records_and_broken_guarantees_precede_the_latencies() {
         vary_gate(index, cell);
         cell.repeats[0].check = Some(Check { lost: 7 * index as u64, ..Check::default() });
     });
-    result.workload.fault.push([("kind".to_owned(), json!("kill"))].into());
+    restart(&mut result.cells[1], 1_000, [900, 900]);
     let lost = "The number of acknowledged records that were lost is 0 with hwm.gate=kip966 and 7 \
                 with hwm.gate=legacy.";
     assert!(concluded(&result).starts_with(lost), "{}", concluded(&result));
