@@ -108,9 +108,9 @@ pub fn run(mut arguments: RunArguments) -> Result<Exit, Failure> {
     if let Some(members) = name.and_then(Shipped::set_named) {
         return run_events(arguments, &members, &stop);
     }
-    let editions = editions(arguments, name)?;
-    let mut total = Some(expected_duration(arguments, &editions));
-    let (folder_name, result) = measure_editions(arguments, editions, &mut total, &stop)?;
+    let parts = parts(arguments, name)?;
+    let mut total = Some(expected_duration(arguments, &parts));
+    let (folder_name, result) = measure_parts(arguments, parts, &mut total, &stop)?;
     finish(&arguments.out, &folder_name, &result)
 }
 
@@ -121,15 +121,15 @@ fn run_events(
     members: &[Shipped],
     stop: &AtomicBool,
 ) -> Result<Exit, Failure> {
-    let workloads = members.iter().map(|member| editions(arguments, Some(Path::new(member.name))));
+    let workloads = members.iter().map(|member| parts(arguments, Some(Path::new(member.name))));
     let workloads = workloads.collect::<Result<Vec<_>, _>>()?;
     let mut total = Some(expected_duration(arguments, workloads.iter().flatten()));
     let page =
         arguments.out.join(format!("{EVENTS}-{}.html", time::folder_name(SystemTime::now())));
     let (mut folders, mut results) = (Vec::new(), Vec::new());
     let mut ended = Ok(());
-    for editions in workloads {
-        let measured = measure_editions(arguments, editions, &mut total, stop);
+    for parts in workloads {
+        let measured = measure_parts(arguments, parts, &mut total, stop);
         ended = measured.and_then(|(folder_name, result)| {
             let folder = store(&arguments.out, &folder_name, &result)?;
             super::say(&format!("stored in {}", folder.display()));
@@ -156,28 +156,28 @@ fn expected_duration<'a>(
     ExpectedDuration::of(workloads, !arguments.no_floors && arguments.hosts.is_none())
 }
 
-/// Measures each of `editions` and merges them into one result. The first edition is the workload
-/// as it is now, and each further one is a copy with the rate that the workload had in an earlier
-/// release.
-fn measure_editions(
+/// Measures each of a workload's `parts`, of which the first is the main part, and joins their
+/// results.
+fn measure_parts(
     arguments: &RunArguments,
-    mut editions: Vec<Workload>,
+    mut parts: Vec<Workload>,
     total: &mut Option<ExpectedDuration>,
     stop: &AtomicBool,
 ) -> Result<(String, RunResult), Failure> {
-    let (folder_name, mut result) = measure(arguments, editions.remove(0), total, stop)?;
-    for earlier in editions {
+    let (folder_name, mut result) = measure(arguments, parts.remove(0), total, stop)?;
+    for part in parts {
         if result.is_interrupted() {
             break;
         }
-        super::say("measuring the cells again at the rate of an earlier release");
-        match measure(arguments, earlier, total, stop) {
-            Ok((_, measured)) => result.add_edition(measured),
+        let name = part.part.clone().expect("only the main part has no name");
+        super::say(&format!("measuring the {name} part"));
+        match measure(arguments, part, total, stop) {
+            Ok((_, measured)) => result.add_part(name, measured),
             // Mark the result as partial instead of failing, so that the cells already measured are
             // stored.
             Err(failure) => {
                 result.status = Status::Partial;
-                result.status_reason.get_or_insert(failure.message);
+                result.status_reason.get_or_insert(format!("part {name}: {}", failure.message));
             }
         }
     }
@@ -322,18 +322,17 @@ fn save_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
     Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
 }
 
-/// Loads the workload `name` and applies the flags. If an earlier release shipped the workload with
-/// another rate, the list also has a copy (an edition) with that rate.
-fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workload>, Failure> {
+/// Loads the workload `name`, and returns its main part and its other parts with the flags applied.
+fn parts(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workload>, Failure> {
     let input = name.map_or_else(|| Input::shipped("default"), Input::open);
-    let editions = input.and_then(|input| input.editions(&arguments.overrides.set));
-    let editions = editions.map_err(|error| Failure::usage(&error))?;
+    let parts = input.and_then(|input| input.parts(&arguments.overrides.set));
+    let parts = parts.map_err(|error| Failure::usage(&error))?;
     let admitted = |workload| {
         let workload = with_flags(arguments, workload);
         workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
         Ok(workload)
     };
-    editions.into_iter().map(admitted).collect()
+    parts.into_iter().map(admitted).collect()
 }
 
 fn with_flags(arguments: &RunArguments, mut workload: Workload) -> Workload {

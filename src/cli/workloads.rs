@@ -94,6 +94,10 @@ pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
 /// on standard error.
 fn validated(name: &Path, overrides: &Overrides) -> Result<String, Failure> {
     let (workload, text) = overrides.read(name)?;
+    if !workload.parts.is_empty() {
+        let parts = Input::open(name).and_then(|input| input.parts(&overrides.set));
+        parts.map_err(|error| Failure::usage(&error))?;
+    }
     workload.notes.iter().for_each(|note| super::say(&note.to_string()));
     if let Some(open) = workload.differences.rule().unwaived() {
         super::say(&format!("The printed workload differs from its source: {}.", open.causes()));

@@ -61,7 +61,11 @@ impl Workload {
         };
         let time_ns = (self.load.warmup + self.load.duration).as_nanos();
         let written = u128::from(per_second).saturating_mul(time_ns) / 1_000_000_000;
-        let written = u64::try_from(written).unwrap_or(u64::MAX);
+        let mut written = u64::try_from(written).unwrap_or(u64::MAX);
+        if self.load.write_bytes_max > 0 && self.load.warmup.is_zero() {
+            // The limit counts neither the records' framing nor the last requests.
+            written = written.min(2 * self.load.write_bytes_max);
+        }
         let segments = self.cluster.segment_bytes * logs;
         let retained = self.cluster.retention_bytes.map_or(u64::MAX, |limit| {
             sum([

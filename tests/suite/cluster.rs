@@ -626,6 +626,7 @@ pub fn small_cell(topic: &str, acks: Acks) -> CellSpec {
         may_reuse_bodies: false,
         preparation_max: Duration::ZERO,
         start_at: None,
+        measured_records_max: None,
     }
 }
 

@@ -417,13 +417,14 @@ fn a_slower_controller_fails_both_gates_by_name_and_is_followed_and_exported() {
 }
 
 #[test]
-fn ci_replication_is_judged_against_each_release_at_that_release_s_rate() {
+fn ci_replication_has_parts_and_continues_the_series_of_its_main_part() {
     let files = Files::new();
-    let run = |workload: &str, out: &str| {
+    let run = |workload: &str, out: &str, more: &[&str]| {
         let (data, out) = (env!("CARGO_TARGET_TMPDIR"), files.path(out));
         let small =
             ["--set=acks=1", "--set=durability=page-cache", "--set=repeats=1", "--no-floors"];
-        status(&[&["run", workload, "--data", data, "--out", &out][..], &small[..]].concat(), 0);
+        let command = ["run", workload, "--data", data, "--out", &out];
+        status(&[&command, &small[..], more].concat(), 0);
         let stored = fs::read_dir(format!("{out}/ci-replication")).unwrap().next().unwrap();
         stored.unwrap().path().to_str().unwrap().to_owned()
     };
@@ -431,36 +432,37 @@ fn ci_replication_is_judged_against_each_release_at_that_release_s_rate() {
         let output = ackmark(&[arguments, &["--json", "--allow=debug-build"]].concat());
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
     };
-    let (new, exported) = (run("ci-replication", "new"), files.path("hgrm"));
+    let short = [
+        "--set=part.1.set=['fault=', 'duration=300ms']",
+        "--set=part.2.set=['fault=', 'mode=max', 'rate=', 'duration=1h', 'write_bytes_max=3MiB', \
+         'retention_bytes=16MiB', 'consumer_thread=separate']",
+    ];
+    let (new, exported) = (run("ci-replication", "new", &short), files.path("hgrm"));
     status(&["report", "--hgrm", &exported, &new], 0);
-    for (index, cell) in ["acks=1 page-cache", "acks=1 page-cache 2000/s"].iter().enumerate() {
+    let main = "acks=1 page-cache";
+    for (index, part) in ["", " healthy", " maximum"].iter().enumerate() {
         let text =
             fs::read_to_string(format!("{exported}/cell-{index:03}-acknowledged.hgrm")).unwrap();
-        assert!(text.starts_with(&format!("# {cell} acknowledged")), "{text}");
+        assert!(text.starts_with(&format!("# {main}{part} acknowledged")), "{text}");
     }
-    for (release, cell) in
-        [("5c88aec4", "acks=1 page-cache 2000/s"), ("e33e8d28", "acks=1 page-cache")]
-    {
-        let texts =
-            fs::File::open(format!("fixtures/releases/{release}/workloads.json.gz")).unwrap();
-        let texts: Value = serde_json::from_reader(flate2::read::GzDecoder::new(texts)).unwrap();
-        fs::write(files.path("old.toml"), texts["ci-replication"].as_str().unwrap()).unwrap();
-        let (old, history) = (run(&files.path("old.toml"), release), files.path(release));
-        json(&["gate", &old, "--history", &history, "--record"]);
-        for gate in [
-            &["gate", &new, "--baseline", &old][..],
-            &["gate", &new, "--history", &history, "--allow=workload"],
-            &["gate", &new, "--history", &history, "--record"],
-        ] {
-            let judgement = json(gate);
-            let figures = judgement["figures"].as_array().unwrap();
-            assert!(
-                figures.len() > 1 && figures.iter().all(|it| it["cell"] == cell),
-                "{judgement}"
-            );
-        }
-        let trends = json(&["trend", "--history", &history]);
-        let continued = trends.as_array().unwrap().iter().find(|it| it["points"].get(1).is_some());
-        assert_eq!(continued.unwrap()["cell"], cell, "{release}");
+    let burst = &folder::load(Path::new(&new)).unwrap().cells[2].counts;
+    assert!((1_024..4_096).contains(&burst.sent_records), "{burst:?}");
+    assert_eq!(burst.acknowledged_records, burst.sent_records);
+
+    let texts = fs::File::open("fixtures/releases/b564ec2e/workloads.json.gz").unwrap();
+    let texts: Value = serde_json::from_reader(flate2::read::GzDecoder::new(texts)).unwrap();
+    fs::write(files.path("old.toml"), texts["ci-replication"].as_str().unwrap()).unwrap();
+    let (old, history) = (run(&files.path("old.toml"), "old", &[]), files.path("history"));
+    json(&["gate", &old, "--history", &history, "--record"]);
+    for gate in [
+        &["gate", &new, "--baseline", &old][..],
+        &["gate", &new, "--history", &history, "--record"],
+    ] {
+        let judgement = json(gate);
+        let figures = judgement["figures"].as_array().unwrap();
+        assert!(figures.len() > 1 && figures.iter().all(|it| it["cell"] == main), "{judgement}");
     }
+    let trends = json(&["trend", "--history", &history]);
+    let continued = trends.as_array().unwrap().iter().find(|it| it["points"].get(1).is_some());
+    assert_eq!(continued.unwrap()["cell"], main);
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::analysis::results::added_settings;
-use crate::analysis::results::schema::{Cell, Factors, RunResult, Samples};
+use crate::analysis::results::schema::{Cell, Factors, RunResult, Samples, Workload};
 pub(crate) use crate::runtime::measure::machine::differences;
 
 /// The load settings that may differ between comparable results, because they do not change what is
@@ -148,26 +148,20 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
 /// cells. If no cells match, the workloads' settings are compared instead.
 fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, String, String)> {
     let implied = implied_settings();
-    let [of_base, of_new] = [base, new].map(|result| {
-        let mut all = implied.clone();
-        all.extend(settings(result));
-        all
-    });
-    let of_cell = |shared: &BTreeMap<String, String>, cell: &Cell| {
-        let mut all = shared.clone();
-        all.extend(cell.own_load());
-        all
+    let complete = |settings: BTreeMap<String, String>| {
+        implied.clone().into_iter().chain(settings).collect::<BTreeMap<_, _>>()
     };
+    let of_cell = |result: &RunResult, cell: &Cell| complete(cell_settings(result, cell));
     let mut found: Vec<_> = new
         .cells
         .iter()
         .filter_map(|cell| {
             let twin = base.cells.iter().find(|twin| are_twins(twin, cell))?;
-            Some(differing(&of_cell(&of_base, twin), &of_cell(&of_new, cell)))
+            Some(differing(&of_cell(base, twin), &of_cell(new, cell)))
         })
         .collect();
     if found.is_empty() {
-        found.push(differing(&of_base, &of_new));
+        found.push(differing(&complete(settings(base)), &complete(settings(new))));
     }
     found.into_iter().flatten().collect()
 }
@@ -207,7 +201,18 @@ fn by_batch(result: &RunResult, other: &RunResult) -> usize {
 
 /// Returns, by key, the cluster, load and flush settings that must be equal in comparable results.
 pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
-    let workload = &result.workload;
+    part_settings(result, &result.workload)
+}
+
+/// Returns the [`settings`] with which `cell` ran.
+pub(crate) fn cell_settings(result: &RunResult, cell: &Cell) -> BTreeMap<String, String> {
+    let mut settings = part_settings(result, result.workload_of(cell));
+    settings.extend(cell.own_load());
+    settings
+}
+
+/// Returns the [`settings`] of `workload`, which is a part of `result`.
+pub(crate) fn part_settings(result: &RunResult, workload: &Workload) -> BTreeMap<String, String> {
     let tables =
         [("cluster", &workload.cluster), ("load", &workload.load), ("flush", &workload.flush)];
     let entries = tables.into_iter().flat_map(|(table, entries)| {

@@ -198,7 +198,7 @@ impl<'a> Baseline<'a> {
         let smallest = all.reduce(f64::min).unwrap_or(0.0);
         let [typical, own] = match (self.is_short(), rules.kind) {
             (true, MetricKind::Median) if excess.abs() < OWN_ERRORS_MIN * own => return 0.5,
-            (true, MetricKind::Median) => [smallest; 2],
+            (true, MetricKind::Median) | (_, MetricKind::Volatile) => [smallest; 2],
             (true, MetricKind::Outage) => [OUTAGE_ERROR_FRACTION * smallest; 2],
             (true, MetricKind::FewEvents) | (false, _) => [typical, own],
         };
@@ -223,12 +223,15 @@ impl<'a> Baseline<'a> {
     /// Returns the fraction of the recent runs in `ranked` that lay about as far from the baseline
     /// as `excess` or further, on the same side, with a continuity correction.
     ///
-    /// In a short history, a single such run is disregarded.
+    /// In a short history, a single such run is disregarded. A volatile metric fails only in two
+    /// runs in a row, so only such pairs count for it.
     fn fraction_reaching(&self, excess: f64, rules: &Rules) -> f64 {
         let allowed = rules.allowed(self.level);
         let reach = allowed + TIE_FRACTION * (excess.abs() - allowed);
-        let costs = self.ordinary_costs(rules).into_iter();
-        let count = costs.filter(|cost| (cost - self.level) * excess.signum() >= reach).count();
+        let reaches = |cost: &f64| (cost - self.level) * excess.signum() >= reach;
+        let in_a_row = if rules.kind == MetricKind::Volatile { 2 } else { 1 };
+        let costs = self.ordinary_costs(rules);
+        let count = costs.windows(in_a_row).filter(|runs| runs.iter().all(reaches)).count();
         let correction = if self.is_short() { 1.0 } else { 0.5 };
         (count as f64 - correction).max(0.0) / self.ranked.len() as f64
     }

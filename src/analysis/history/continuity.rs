@@ -169,6 +169,11 @@ impl Entry {
         }
     }
 
+    /// Returns whether `cell` ran at maximum throughput until it had written a set number of bytes.
+    pub(super) fn is_burst(&self, cell: &EntryCell) -> bool {
+        self.load(cell).sent.is_burst
+    }
+
     pub(super) fn steal_percent(&self, cell: &str) -> Option<f64> {
         *self.steal_percents.get(self.cells.iter().position(|own| own.name == cell)?)?
     }

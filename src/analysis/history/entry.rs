@@ -23,6 +23,7 @@ use crate::runtime::measure::machine::Facts;
 
 use super::gate::Outcome;
 use super::machines::digest;
+use super::median_repeat::{self, MedianRepeat};
 use super::settings;
 
 /// The format version of each line. Readers skip other versions with a warning.
@@ -81,6 +82,9 @@ pub struct Entry {
     /// (combinations of settings), in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) sent_loads: Vec<SentLoad>,
+    /// The tail percentiles that the regression gate judges by their [`median_repeat`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) median_repeats: Vec<MedianRepeat>,
     /// The settings that an earlier release may have derived differently; see
     /// [`upgrade::reread_settings`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -183,6 +187,10 @@ impl Entry {
         if cells.is_empty() {
             return Err(EntryError::Empty);
         }
+        let mut median_repeats = Vec::new();
+        for (index, cell) in recorded_cells(result).enumerate() {
+            median_repeats.extend(median_repeat::of(result, cell, index)?);
+        }
         let mut machine = result.environment.machine_facts();
         let cluster = Some(result.environment.measured_cluster()).filter(Cluster::is_external);
         machine.extend(cluster.map(|cluster| ("cluster".to_owned(), cluster.to_string())));
@@ -207,6 +215,7 @@ impl Entry {
             reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
             sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
+            median_repeats,
             ..Entry::default()
         })
     }
@@ -251,7 +260,8 @@ fn recorded_cells(result: &RunResult) -> impl Iterator<Item = &Cell> {
 
 fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> {
     let mut figures = Vec::new();
-    for endpoint in Endpoint::ALL {
+    // The latencies of a burst only show how many requests it keeps in flight.
+    for endpoint in Endpoint::ALL.into_iter().filter(|_| !result.is_burst(cell)) {
         let blocks = Blocks::new(&per_repeat(cell, endpoint)?);
         for percentile in supported_percentiles(blocks.event_count()) {
             let of = |picks: &[usize]| {
@@ -301,10 +311,10 @@ fn rounded(value: f64) -> f64 {
 }
 
 fn settings_digest(result: &RunResult, cell: &Cell) -> String {
-    let mut settings = comparable::settings(result);
-    settings.extend(cell.own_load());
+    let mut settings = comparable::cell_settings(result, cell);
     let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
-    let omitted = added_settings::at_default(&result.series_workload(), &cell.factors);
+    let omitted =
+        added_settings::at_default(&result.series_part(result.workload_of(cell)), &cell.factors);
     settings.retain(|key, _| !omitted.contains(key));
     if let Value::Object(factors) = &mut factors {
         factors.retain(|key, _| !omitted.contains(&format!("factors.{key}")));

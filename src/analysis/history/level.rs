@@ -139,8 +139,12 @@ impl<'a> MetricGate<'a> {
         let has_crept = crept_from.is_some();
         // A few stalls multiply a value that a few events decide, and a short history cannot show
         // how often that happens. Such a value fails only from its second slow run on.
-        let may_be_stalls = rules.kind == MetricKind::FewEvents && baseline.is_short();
-        let decision = if has_stepped && (!may_be_stalls || self.is_failing()) || has_crept {
+        let needs_two_runs = match rules.kind {
+            MetricKind::FewEvents => baseline.is_short(),
+            MetricKind::Volatile => true,
+            MetricKind::Median | MetricKind::Outage => false,
+        };
+        let decision = if has_stepped && (!needs_two_runs || self.is_failing()) || has_crept {
             Decision::Regression
         } else if baseline.rules_out_regression(sample, rules) {
             Decision::Pass
@@ -177,8 +181,14 @@ impl<'a> MetricGate<'a> {
     /// Returns whether the slow `sample`, together with the evidence `carried` over from earlier
     /// runs, is more than chance explains.
     fn is_significant(&self, reference: &Baseline<'_>, sample: &Sample<'_>, carried: f64) -> bool {
-        sample.cost > reference.level
-            && carried - reference.chance(sample, &self.rules).ln() > self.threshold()
+        let own = -reference.chance(sample, &self.rules).ln();
+        let evidence = match self.rules.kind {
+            // Each of the two runs that fail such a metric must supply half of the evidence, so
+            // that one spike cannot make up for an ordinary run.
+            MetricKind::Volatile => 2.0 * own,
+            MetricKind::Median | MetricKind::Outage | MetricKind::FewEvents => carried + own,
+        };
+        sample.cost > reference.level && evidence > self.threshold()
     }
 
     /// Returns the smallest slowdown, as the logarithm of a ratio, that would fail a single run

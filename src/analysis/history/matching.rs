@@ -7,6 +7,7 @@ use crate::analysis::compare::comparable::Kind;
 
 use super::entry::{Entry, EntryCell};
 use super::environment;
+use super::names::without_rate;
 
 /// The number of consecutive disturbed runs from which the disturbance counts as the machine's
 /// normal state. Its baselines would otherwise never get another run.
@@ -103,11 +104,14 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns whether the new run lacks `cell`, a cell of `earlier`, and should not. A measurement
-    /// of single values may be left out.
+    /// of single values may be left out, and the second rate of `ci-replication`, which releases up
+    /// to b564ec2e added to a cell's name, is no longer measured.
     pub(super) fn misses(&self, earlier: &Entry, cell: &EntryCell) -> bool {
         let is_left_out =
             earlier.single_values.contains_key(&cell.name) && self.run.cell(&cell.name).is_none();
-        !is_left_out && !self.is_measured(earlier, cell)
+        let stem = without_rate(&cell.name);
+        let has_ended = stem != cell.name && earlier.cell(stem).is_some();
+        !is_left_out && !has_ended && !self.is_measured(earlier, cell)
     }
 
     fn are_twins(&self, earlier: &Entry, one: &EntryCell, other: &EntryCell) -> bool {

@@ -21,6 +21,7 @@ pub(crate) mod gate;
 mod level;
 mod machines;
 pub(crate) mod matching;
+mod median_repeat;
 pub(crate) mod mismatch;
 mod model;
 mod names;

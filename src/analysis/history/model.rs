@@ -17,7 +17,7 @@
 const JOB_SIGNIFICANCE: f64 = 0.01;
 /// The fewest metrics among which [`JOB_SIGNIFICANCE`] is divided in a short history. Real noise
 /// has heavier tails than the model, and a short history cannot show them, so a job with few
-/// metrics must not test each of them more loosely than `ci-replication`, which has about 80.
+/// metrics must not test each of them more loosely than `ci-replication`, which has about 70.
 const METRICS_MIN: usize = 100;
 /// The prior's degrees of freedom in a history of one run. The history outweighs the prior from
 /// its tenth run on.
@@ -32,6 +32,9 @@ pub(super) enum MetricKind {
     Outage,
     /// A value that a few events decide: a tail percentile, or the cost of a single outage.
     FewEvents,
+    /// A tail percentile of the median repeat, or the rate of a burst. A stall hardly moves it, but
+    /// a busy host can, so it takes two runs in a row to show a regression.
+    Volatile,
 }
 
 impl MetricKind {
@@ -42,6 +45,7 @@ impl MetricKind {
             MetricKind::Median => 0.068,
             MetricKind::Outage => 0.12,
             MetricKind::FewEvents => 0.18,
+            MetricKind::Volatile => 0.2,
         }
     }
 }

@@ -37,8 +37,17 @@ static DEFAULTS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
 });
 
 pub(super) fn of(result: &RunResult) -> BTreeMap<String, String> {
-    let mut settings = comparable::settings(result);
-    settings.extend(of_matrix(&result.workload));
+    let of_part = |workload| {
+        let mut settings = comparable::part_settings(result, workload);
+        settings.extend(of_matrix(workload));
+        settings
+    };
+    let main = of_part(&result.workload);
+    let mut settings = main.clone();
+    for (name, workload) in &result.parts {
+        let own = of_part(workload).into_iter().filter(|(key, value)| main.get(key) != Some(value));
+        settings.extend(own.map(|(key, value)| (format!("part.{name}.{key}"), value)));
+    }
     publishable(settings)
 }
 

@@ -177,7 +177,7 @@ pub struct Month {
 pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month> {
     let (cluster, factors) = (&result.workload.cluster, &cell.factors);
     let number = |key: &str| cluster.get(key)?.as_f64();
-    let warmup = result.workload.load.get("warmup")?.as_str()?;
+    let warmup = result.workload_of(cell).load.get("warmup")?.as_str()?;
     let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
     let seconds: f64 = cell.repeats.iter().map(|repeat| warmup_s + repeat.measured_s).sum();
     // With `republish=optimized`, objects are copied to a slower storage tier and kept, so their

@@ -58,7 +58,7 @@ fn cpu(result: &RunResult, cell: &Cell, quiet: &Cell) -> Option<Bar> {
 /// Returns the CPU time of all brokers per record, in microseconds. The CPU time and the records
 /// both include the warm-up.
 pub(super) fn cpu_us(result: &RunResult, cell: &Cell) -> Option<f64> {
-    let warmup = result.workload.load.get("warmup")?.as_str()?;
+    let warmup = result.workload_of(cell).load.get("warmup")?.as_str()?;
     let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
     let loaded = cell.repeats.iter().map(|one| one.achieved_per_s * (one.measured_s + warmup_s));
     let records: f64 = loaded.sum();

@@ -147,7 +147,7 @@ fn described_matrix(matrix: &Matrix) -> Described {
     described
 }
 
-/// Names a cell by its acks, its durability and the other factors that vary.
+/// Names a cell by its acks, its durability, the other factors that vary and its part.
 pub fn cell_name(workload: &Workload, cell: &Planned) -> String {
     let name = mode_name(workload, cell);
     let rate = match (cell.pacing.percent(), cell.pacing.rate_per_s()) {
@@ -172,7 +172,8 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
         _ => ALWAYS_NAMED.contains(&key) || workload.varies(key),
     };
     let said = keys::factors().filter(|factor| is_said(factor.key));
-    said.filter_map(|factor| factor.name(&factors)).collect::<Vec<_>>().join(" ")
+    let words = said.filter_map(|factor| factor.name(&factors));
+    words.chain(workload.part.clone()).collect::<Vec<_>>().join(" ")
 }
 
 /// Factors that are part of a cell's name even if they do not vary.
@@ -180,7 +181,8 @@ const ALWAYS_NAMED: [&str; 2] = ["acks", "durability"];
 
 /// Returns all factors of a cell, in their form in a result.
 pub(super) fn factors(workload: &Workload, cell: &Planned) -> schema::Factors {
-    schema::Factors::of(cell, &workload.cluster_of(cell))
+    let factors = schema::Factors::of(cell, &workload.cluster_of(cell));
+    schema::Factors { part: workload.part.clone(), ..factors }
 }
 
 #[cfg(test)]

@@ -183,7 +183,12 @@ impl RunResult {
     /// Returns the workload with each setting replaced by the value by which comparisons and
     /// histories match this result with others.
     pub(crate) fn series_workload(&self) -> Workload {
-        let mut workload = self.workload.clone();
+        self.series_part(&self.workload)
+    }
+
+    /// Works like [`RunResult::series_workload`] for `part`, which is a part of this result.
+    pub(crate) fn series_part(&self, part: &Workload) -> Workload {
+        let mut workload = part.clone();
         for (key, value) in workload.cluster.iter_mut().chain(&mut workload.load) {
             if let Some(matched) = self.series_setting(key) {
                 value.clone_from(matched);

@@ -23,16 +23,20 @@ pub(crate) struct SentLoad {
     /// Whether the producers had to wait for a consumer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) was_held_back: bool,
+    /// Whether the load ran at maximum throughput until it had written `load.write_bytes_max`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_burst: bool,
 }
 
 impl SentLoad {
     pub(crate) fn of(result: &RunResult, cell: &Cell) -> SentLoad {
-        let load = &result.workload.load;
+        let load = &result.workload_of(cell).load;
         SentLoad {
             threads: load.get("threads").and_then(|count| count.as_u64()),
             linger_ns: load.get("linger").and_then(|linger| nanoseconds(linger.as_str()?)),
             partitions: Some(cell.factors.partitions.into()),
             was_held_back: cell.observation(HELD_BACK).is_some(),
+            is_burst: result.is_burst(cell),
         }
     }
 

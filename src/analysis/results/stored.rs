@@ -2,6 +2,7 @@
 //! texts in `warnings`, and their severities in `environment.typed_warnings`.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
@@ -32,6 +33,8 @@ struct Stored<'a> {
     #[serde(default)]
     floors: Cow<'a, [Value]>,
     workload: Cow<'a, Workload>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    parts: BTreeMap<String, Workload>,
     cells: Cow<'a, [Cell]>,
     #[serde(default)]
     sweeps: Cow<'a, [Sweep]>,
@@ -66,6 +69,7 @@ impl Serialize for RunResult {
             environment: self.stored_environment(),
             floors: Cow::Borrowed(&self.floors),
             workload: Cow::Borrowed(&self.workload),
+            parts: self.parts.clone(),
             cells: Cow::Borrowed(&self.cells),
             sweeps: Cow::Borrowed(&self.sweeps),
             warnings: stored_warnings::texts(&self.warnings),
@@ -90,6 +94,7 @@ impl<'de> Deserialize<'de> for RunResult {
             environment,
             floors: stored.floors.into_owned(),
             workload: stored.workload.into_owned(),
+            parts: stored.parts,
             cells: stored.cells.into_owned(),
             sweeps: stored.sweeps.into_owned(),
             warnings,

@@ -15,7 +15,7 @@ impl RunResult {
     pub(crate) fn is_fully_measured(&self) -> bool {
         let is_sound = |cell: &Cell| {
             let has_samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
-            has_samples && (cell.errors.is_empty() || !self.workload.fault.is_empty())
+            has_samples && (cell.errors.is_empty() || !self.workload_of(cell).fault.is_empty())
         };
         self.status == Status::Complete && self.cells.iter().all(is_sound)
     }

@@ -22,6 +22,7 @@ use signal_hook::consts::SIGTERM;
 use crate::analysis::compare::gate::Judgement;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{folder, time};
+use crate::config::workload::part;
 use crate::config::{log_dirs, secrets};
 use crate::harness::deployment::child::end_with_parent;
 use crate::kafka::types::Engine;
@@ -187,6 +188,8 @@ impl Arguments {
         workload.notes.iter().for_each(|note| say(&note.to_string()));
         let journals = workload.cluster.journal_directory.as_ref();
         directories::check_setting("cluster.journal_directory", journals)?;
+        // The baseline executable may be a release that cannot read parts.
+        let text = part::main_text(&text);
         let copy = folder.join("workload.toml");
         let shown = secrets::masked_workload(&text);
         fs::write(&copy, &shown).map_err(unusable("write", &copy))?;

@@ -45,6 +45,11 @@ pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
     Replication::FACTORS.iter().chain(Rebalance::FACTORS)
 }
 
+/// Returns what tells the cells of a result apart: the [`factors`] and the part of the workload.
+pub(crate) fn factors_and_part() -> impl Iterator<Item = &'static Factor<Factors>> {
+    factors().chain([&replication::factors::PART])
+}
+
 /// Returns the tables of all kinds of experiment. Rows of a shared table are merged.
 pub fn tables() -> Vec<TableRows> {
     let mut tables = Replication::tables();

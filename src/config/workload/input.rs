@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::overrides::Override;
 use super::shipped::Shipped;
-use super::{Note, Workload, omb};
+use super::{Workload, omb, part};
 use crate::config::{ConfigError, files, read};
 
 /// Why a workload cannot be read.
@@ -18,16 +18,16 @@ pub enum InputError {
     Unknown(PathBuf),
     #[error("{} {}: {problem}", file.display(), overrides.join(" "))]
     Override { file: PathBuf, overrides: Vec<String>, problem: String },
+    #[error("{}: part {name}: {problem}", file.display())]
+    Part { file: PathBuf, name: String, problem: String },
 }
 
 /// A workload's TOML, not yet validated.
-#[derive(Clone)]
 pub(crate) struct Input {
     file: PathBuf,
     text: String,
     /// What `text` cannot express, if it was translated from the OpenMessaging Benchmark.
     remainder: Option<omb::Remainder>,
-    shipped: Option<Shipped>,
 }
 
 impl Input {
@@ -37,7 +37,7 @@ impl Input {
         if let Some(foreign) = name.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
             let file = files::expand_home(foreign);
             let (text, remainder) = omb::as_toml(&file)?;
-            return Ok(Input { file, text, remainder: Some(remainder), shipped: None });
+            return Ok(Input { file, text, remainder: Some(remainder) });
         }
         let absent = [ErrorKind::NotFound, ErrorKind::IsADirectory, ErrorKind::NotADirectory];
         match read::text_of(name) {
@@ -48,22 +48,13 @@ impl Input {
             {
                 Input::shipped(&name.to_string_lossy())
             }
-            text => {
-                let text = text?;
-                let shipped = Shipped::of_file(&text);
-                Ok(Input { file: name.to_owned(), text, remainder: None, shipped })
-            }
+            text => Ok(Input { file: name.to_owned(), text: text?, remainder: None }),
         }
     }
 
     pub(crate) fn shipped(name: &str) -> Result<Input, InputError> {
         let shipped = Shipped::find(name).ok_or_else(|| InputError::Unknown(name.into()))?;
-        Ok(Input {
-            file: name.into(),
-            text: shipped.text.to_owned(),
-            remainder: None,
-            shipped: Some(shipped),
-        })
+        Ok(Input { file: name.into(), text: shipped.text.to_owned(), remainder: None })
     }
 
     /// Parses the workload with `overrides` applied in order. Also returns the equivalent TOML
@@ -89,24 +80,28 @@ impl Input {
         self.remainder.as_ref()?.fewer_groups().find_map(with)
     }
 
-    /// Returns the workload and, if it is built in, the versions that earlier releases had of it,
-    /// each with `overrides` applied. If the overrides set the rate, only the current version is
-    /// returned, because results of the versions differ only in their rate.
-    pub(crate) fn editions(self, overrides: &[Override]) -> Result<Vec<Workload>, InputError> {
-        let mut editions = vec![self.clone().read(overrides)?.0];
-        for mut keys in self.shipped.into_iter().flat_map(Shipped::earlier_editions) {
-            keys.extend_from_slice(overrides);
-            match self.overridden(&keys, None) {
-                Ok((earlier, _)) if earlier.matrix.pacings == editions[0].matrix.pacings => {}
-                Ok((earlier, _)) => editions.push(earlier),
-                Err(error) => {
-                    editions[0].notes.push(Note::Setting(format!(
-                        "an earlier release's cells are left out: {error}"
-                    )));
-                }
+    /// Returns the workload's main part and then each `[[part]]`, with `overrides` applied.
+    pub(crate) fn parts(self, overrides: &[Override]) -> Result<Vec<Workload>, InputError> {
+        let file = self.file.clone();
+        let (whole, text) = self.read(overrides)?;
+        if whole.parts.is_empty() {
+            return Ok(vec![whole]);
+        }
+        let main = part::main_text(&text);
+        let mut workloads = vec![Workload::from_text(&file, &main)?];
+        for part in whole.parts {
+            let mut document = toml::from_str(&main).expect("the main part is valid TOML");
+            let read = part.apply(&mut document, overrides).and_then(|()| {
+                Workload::from_text(&file, &document.to_string())
+                    .map_err(|error| without_position(&error))
+            });
+            match read {
+                Ok(workload) => workloads.push(Workload { part: Some(part.name), ..workload }),
+                Err(problem) => return Err(InputError::Part { file, name: part.name, problem }),
             }
         }
-        Ok(editions)
+        workloads.iter_mut().for_each(|workload| workload.differences.merge(&whole.differences));
+        Ok(workloads)
     }
 
     /// Parses the workload with `overrides`. `own_error` is the error that the file has without
@@ -159,12 +154,8 @@ mod tests {
     fn read(text: &str, overrides: &str) -> Result<Workload, String> {
         let overrides: Vec<_> =
             overrides.split_whitespace().map(|text| text.parse().unwrap()).collect();
-        let input = Input {
-            file: "w".into(),
-            text: format!("name = 'w'\n{text}"),
-            remainder: None,
-            shipped: None,
-        };
+        let input =
+            Input { file: "w".into(), text: format!("name = 'w'\n{text}"), remainder: None };
         input.read(&overrides).map(|(workload, _)| workload).map_err(|error| error.to_string())
     }
 
@@ -210,24 +201,6 @@ mod tests {
         ] {
             let message = read(FAULT, set).unwrap_err();
             assert!(message.starts_with(&format!("w --set {set}: {problem}")), "{message}");
-        }
-    }
-
-    #[test]
-    fn an_earlier_edition_takes_the_overrides_that_leave_it_distinct_and_valid() {
-        for name in ["ci-replication", "fixtures/workloads/ci-replication.toml"] {
-            let cells_and_notes = |set: &str| {
-                let editions =
-                    Input::open(name.as_ref()).unwrap().editions(&[set.parse().unwrap()]);
-                editions
-                    .unwrap()
-                    .iter()
-                    .map(|edition| (edition.cells().len(), edition.notes.len()))
-                    .collect::<Vec<_>>()
-            };
-            assert_eq!(cells_and_notes("acks=1"), [(3, 0), (3, 0)]);
-            assert_eq!(cells_and_notes("rate=100/s"), [(6, 0)]);
-            assert_eq!(cells_and_notes("fault.1.for=600ms"), [(6, 1)]);
         }
     }
 

@@ -14,6 +14,7 @@ pub(crate) mod limits;
 mod note;
 mod omb;
 pub(crate) mod overrides;
+pub(crate) mod part;
 mod payload_file;
 mod presets;
 pub(crate) mod producers;
@@ -45,6 +46,7 @@ pub(crate) use crate::config::keys::replication::zones::Site;
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;
 pub use note::Note;
+pub use part::Part;
 pub use schema::json_schema;
 pub use target::{Link, Role, Target};
 
@@ -73,6 +75,10 @@ pub struct Workload {
     pub faults: Vec<Fault>,
     /// The consumer group that reads the topic, in an experiment that has one.
     pub group: Option<GroupExperiment>,
+    /// The variants of this workload that `ackmark run` measures after it.
+    pub parts: Vec<Part>,
+    /// The name of the `[[part]]` of another workload that this one was derived from.
+    pub part: Option<String>,
     /// Whether the file or a flag names the I/O engine. If not, `uring` is replaced by `epoll` where
     /// a broker's host denies io_uring.
     pub names_engine: bool,

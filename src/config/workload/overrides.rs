@@ -13,10 +13,10 @@ use crate::config::read::MAY_HOLD_LOGINS;
 use crate::config::secrets;
 
 /// The arrays of tables, whose entries are addressed by a number counted from 1.
-const REPEATED: [&str; 2] = ["fault", "group_event"];
+const REPEATED: [&str; 3] = ["fault", "group_event", "part"];
 
 /// One `KEY=VALUE`. An empty value removes the key.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Override {
     pub(crate) key: String,
     pub(crate) value: String,
@@ -44,6 +44,19 @@ impl Override {
     /// Applies the override to `document`. Unknown keys within a table and invalid values are left
     /// for the workload's reader to report.
     pub(super) fn apply(&self, document: &mut Table) -> Result<(), String> {
+        if !self.edit(document)? && self.value.is_empty() {
+            return Err("an empty value removes a key, but this one is not set".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the key without its table.
+    pub(super) fn bare_key(&self) -> &str {
+        self.key.rsplit('.').next().unwrap_or_default()
+    }
+
+    /// Sets or removes the key in `document`, and returns whether it was set before.
+    pub(super) fn edit(&self, document: &mut Table) -> Result<bool, String> {
         let is_table = |name| keys::tables().iter().any(|table| table.name == name);
         let was_set = match self.key.split('.').collect::<Vec<_>>()[..] {
             ["name"] => {
@@ -66,12 +79,14 @@ impl Override {
                 let key = self.key[table.len()..].trim_start_matches('.');
                 return Err(unknown_keys::problem(table, key));
             }
-            _ => return Err("must be KEY, TABLE.KEY, fault.N.KEY or group_event.N.KEY".to_owned()),
+            _ => {
+                return Err(
+                    "must be KEY, TABLE.KEY, or TABLE.N.KEY for a fault, group_event or part"
+                        .to_owned(),
+                );
+            }
         };
-        if self.value.is_empty() && !was_set {
-            return Err("an empty value removes a key, but this one is not set".to_owned());
-        }
-        Ok(())
+        Ok(was_set)
     }
 
     /// Sets `key` in `table`, or removes it if this override's value is empty. Returns whether the

@@ -22,6 +22,7 @@ use crate::kafka::types::{Acks, DurabilityMode, FetchMode, Replication, UncleanR
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
+use super::part::{self, RawPart};
 use super::{Cluster, CommitRouteChoice, Load, Matrix, Mode, Note, Pacing, Retry, Workload};
 use super::{kafka, unknown_keys};
 
@@ -46,6 +47,8 @@ struct RawWorkload {
     offsets_topic: Raw<OffsetsTopic>,
     #[serde(default)]
     group_event: Vec<Spanned<RawGroupEvent>>,
+    #[serde(default)]
+    part: Vec<Spanned<RawPart>>,
 }
 
 /// The marker type for the keys of `[matrix]`, including those of the consumer group.
@@ -118,10 +121,20 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let premises =
         (group.is_some(), matrix.replications.iter().any(|replication| replication.has_store()));
     let faults = fault::faults(&source, of_nodes, (&cluster, &load), premises)?;
-    let (names_engine, notes) = (is_set("engine"), Vec::new());
-    let differences = Differences::default();
-    let mut workload =
-        Workload { name, cluster, load, matrix, faults, group, names_engine, notes, differences };
+    let parts = part::read(&source, &raw.part)?;
+    let mut workload = Workload {
+        name,
+        cluster,
+        load,
+        matrix,
+        faults,
+        group,
+        notes: part::note(&parts).into_iter().collect(),
+        parts,
+        part: None,
+        names_engine: is_set("engine"),
+        differences: Differences::default(),
+    };
     kafka::apply_defaults(&mut workload, |key| match key.split_once('.') {
         Some(("load", key)) => raw.load.get(key).is_some(),
         Some((_, key)) => raw.cluster.get(key).is_some(),
@@ -142,9 +155,26 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     workload.notes.extend(initial_delay.map(Note::Setting));
     let reader = Reader { source: &source, prefix: "load.", raw: &raw.load };
     super::backlog::check(&reader, &workload)?;
+    check_write_limit(&reader, &workload)?;
     super::producers::check(&reader, &workload)?;
     workload.load.samples = super::producers::samples(&reader, &workload)?;
     Ok(workload)
+}
+
+/// Checks that `load.write_bytes_max` ends only a load at maximum throughput, and none in which
+/// something else has to happen.
+fn check_write_limit(reader: &Reader<'_, Load>, workload: &Workload) -> Result<(), ConfigError> {
+    let load = &workload.load;
+    let has_events = !workload.faults.is_empty()
+        || workload.group.is_some()
+        || load.backlog_bytes > 0
+        || load.until_steady;
+    if load.write_bytes_max == 0 || (load.mode == Mode::Max && !has_events) {
+        return Ok(());
+    }
+    let problem = "needs load.mode = \"max\", without faults, a group, a backlog or a steady state";
+    let shown = units::show_size(load.write_bytes_max);
+    Err(reader.clash("write_bytes_max", shown, "mode", problem.to_owned()))
 }
 
 /// Returns a note if the workload sets a `fetch_depth` that no cell uses.

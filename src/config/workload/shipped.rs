@@ -2,24 +2,8 @@
 
 use std::path::Path;
 
-use super::overrides::Override;
-
 /// The name and the contents of each built-in workload, sorted by name.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
-
-/// The overrides that turn a built-in workload into the version (edition) that an earlier release
-/// had. Stored baselines and histories refer to a built-in workload's cells (combinations of
-/// settings), so those must stay reproducible. Each edition has a different rate, which tells its
-/// cells from those of the other editions.
-const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
-    "ci-replication",
-    &[
-        ("matrix.rate", "2000/s"),
-        ("load.duration", "1500ms"),
-        ("fault.1.every", "508ms"),
-        ("fault.2.every", "508ms"),
-    ],
-)];
 
 /// The name that stands for all built-in workloads whose names begin with it.
 pub(crate) const EVENTS: &str = "isr-events";
@@ -53,19 +37,6 @@ impl Shipped {
             let mut found = Shipped::all().filter(|one| one.name.ends_with(&format!("/{name}")));
             found.next().filter(|_| found.next().is_none())
         })
-    }
-
-    /// Returns the built-in workload whose file in a checkout has exactly this `content`.
-    pub(super) fn of_file(content: &str) -> Option<Shipped> {
-        Shipped::find(FILES.iter().find(|(_, text)| *text == content)?.0)
-    }
-
-    /// Returns the overrides that turn this workload into each version that earlier releases had of
-    /// it.
-    pub(super) fn earlier_editions(self) -> impl Iterator<Item = Vec<Override>> {
-        let set = |&(key, value): &(&str, &str)| Override { key: key.into(), value: value.into() };
-        let own = EARLIER_EDITIONS.iter().filter(move |(name, _)| *name == self.name);
-        own.map(move |(_, keys)| keys.iter().map(set).collect())
     }
 
     /// Returns the first sentence of the workload's leading comment.

@@ -241,7 +241,7 @@ fn path(table: &str, key: &str) -> String {
 /// Returns the line that begins `table` in a file.
 fn header(table: &str) -> String {
     match table {
-        "fault" | "group_event" => format!("[[{table}]]"),
+        "fault" | "group_event" | "part" => format!("[[{table}]]"),
         _ => format!("[{table}]"),
     }
 }

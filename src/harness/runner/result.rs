@@ -1,5 +1,6 @@
 //! Collects a run's measurements and builds its result.
 
+use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
 use crate::analysis::results::measured::{self, Measured};
@@ -292,6 +293,7 @@ impl Measurements {
             environment: self.devices.added_to(environment.recorded()),
             floors: floors.to_json(),
             workload: described::workload(workload),
+            parts: BTreeMap::new(),
             sweeps: sweeps(workload, &planned, &cells, |mode| self.saturation(mode).cloned()),
             cells,
             warnings: Vec::new(),

@@ -334,7 +334,7 @@ impl<'a> CellRun<'a> {
 
     /// Advances the producers and consumers while the load runs, and while outstanding responses
     /// are awaited after it.
-    fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, times: Times) {
+    fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, mut times: Times) {
         if let Some(error) = self.producers.take_denied() {
             return self.fail(error);
         }
@@ -349,6 +349,11 @@ impl<'a> CellRun<'a> {
         }
         if self.producers.is_at_write_limit() {
             return self.finish(now, true);
+        }
+        if now < times.load_until && self.has_sent_enough() {
+            (times.load_until, times.drain_until) = (now, now.plus(self.spec.drain_timeout));
+            self.times = Some(times);
+            self.producers.end_at(now);
         }
         if let Some(encoders) = &mut self.encoders {
             let recorder = &mut self.recorder;
@@ -379,6 +384,16 @@ impl<'a> CellRun<'a> {
                 self.finish(now, false);
             }
         }
+    }
+
+    /// Returns whether this thread or another has sent its part of the most records to measure.
+    fn has_sent_enough(&self) -> bool {
+        let Some(records_max) = self.spec.measured_records_max else { return false };
+        let flag = &self.role.shared.has_sent_enough;
+        if self.recorder.counts().records_sent >= records_max.div_ceil(self.role.ranks as u64) {
+            flag.store(true, Ordering::Relaxed);
+        }
+        flag.load(Ordering::Relaxed)
     }
 
     /// Restarts the measured period if the warm-up was extended.

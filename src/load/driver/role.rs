@@ -44,6 +44,9 @@ pub(super) struct Shared {
     pub(super) has_topic: AtomicBool,
     /// Whether a thread has failed, which makes the others stop.
     pub(super) has_failed: AtomicBool,
+    /// Whether a thread has sent its part of `CellSpec::measured_records_max`, which ends the load
+    /// on all threads.
+    pub(super) has_sent_enough: AtomicBool,
     /// The common start time of all threads' schedules.
     pub(super) began: OnceLock<MonotonicTime>,
     pub(super) tap: Arc<Tap>,
@@ -122,6 +125,7 @@ impl Role {
             has_topic: AtomicBool::new(controls.topic.exists()),
             topic: Arc::clone(&controls.topic),
             has_failed: AtomicBool::new(false),
+            has_sent_enough: AtomicBool::new(false),
             began: OnceLock::new(),
             tap: Arc::clone(&controls.tap),
             warmup_ns: Arc::clone(&controls.warmup_ns),

@@ -131,6 +131,9 @@ pub struct CellSpec {
     /// The scheduled start of the warm-up, if there is one. A cell that is not connected by then
     /// stops and sends nothing.
     pub start_at: Option<MonotonicTime>,
+    /// The number of records in the measured period after which a load at maximum throughput ends
+    /// before its duration. The requests that are in flight by then are still answered.
+    pub measured_records_max: Option<u64>,
 }
 
 /// The error for a cell that cannot be run, which names the field, its value, and what is allowed.

@@ -10,7 +10,7 @@ use crate::config::workload::unknown_key;
 
 /// The keys that `--set` may not change, because a survey's sizing or wording depends on them or
 /// they have no effect in a survey.
-const RESERVED: [&str; 24] = [
+const RESERVED: [&str; 25] = [
     "producers",
     "compression",
     "payload_file",
@@ -26,6 +26,7 @@ const RESERVED: [&str; 24] = [
     "shards",
     "buckets",
     "mode",
+    "write_bytes_max",
     "threads",
     "warmup",
     "duration",

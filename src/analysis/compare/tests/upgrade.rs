@@ -20,7 +20,7 @@ fn load(method: &Method, threads: u64, linger_ms: u64) -> Load<'_> {
         threads: Some(threads),
         linger_ns: Some(linger_ms * MILLISECOND_NS),
         partitions: Some(6),
-        was_held_back: false,
+        ..SentLoad::default()
     };
     Load { method: Some(method), sent, knows_linger_scope: false }
 }

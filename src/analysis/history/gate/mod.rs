@@ -273,11 +273,20 @@ fn gated(run: &Entry, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetri
     let latencies = endpoints.into_iter().filter(has).flat_map(|endpoint| {
         options.percentiles.iter().map(move |percentile| Metric::Latency(endpoint, percentile))
     });
+    let kind = |metric: Metric| {
+        if run.is_burst(cell) || run.median_repeat_ratio(cell, &metric.name()).is_some() {
+            MetricKind::Volatile
+        } else if metric.is_tail() {
+            MetricKind::FewEvents
+        } else {
+            MetricKind::Median
+        }
+    };
     let of_load = latencies.chain([Metric::Rate]).map(|metric| GatedMetric {
         name: metric.name(),
         limit: options.limits.of(metric),
         is_rate: metric == Metric::Rate,
-        kind: if metric.is_tail() { MetricKind::FewEvents } else { MetricKind::Median },
+        kind: kind(metric),
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
         is_single_time: false,
@@ -346,7 +355,7 @@ fn row(
         unit: figure.unit.clone(),
         is_rate: figure.bigger_is_better,
         base,
-        new: figure.value,
+        new: judged_value(run, cell, figure),
         runs: assessment.runs,
         noise: assessment.noise,
         steal: assessment.steal,
@@ -408,6 +417,11 @@ fn sign(figure: &Figure) -> f64 {
     if figure.bigger_is_better { -1.0 } else { 1.0 }
 }
 
+/// Returns the value of `figure` that is judged, which may be that of the median repeat.
+fn judged_value(run: &Entry, cell: &EntryCell, figure: &Figure) -> f64 {
+    figure.value * run.median_repeat_ratio(cell, &figure.name).unwrap_or(1.0)
+}
+
 fn sample<'a>(run: &'a Entry, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
     let freedom = (run.repeats.unwrap_or(ASSUMED_REPEATS).max(2) - 1) as f64;
     let error = figure.interval.map(|(_, high)| {
@@ -416,7 +430,7 @@ fn sample<'a>(run: &'a Entry, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
     });
     Sample {
         // Values are stored with three decimals, so 0.001 is the smallest positive one.
-        cost: sign(figure) * figure.value.max(1e-3).ln(),
+        cost: sign(figure) * judged_value(run, cell, figure).max(1e-3).ln(),
         error: error.filter(|error| error.is_finite()),
         steal_percent: run.steal_percent(&cell.name),
         commit: &run.commit,

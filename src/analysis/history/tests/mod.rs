@@ -11,6 +11,7 @@ mod machines;
 mod mismatch;
 mod model;
 mod page;
+mod parts;
 mod properties;
 mod reruns;
 mod steal;

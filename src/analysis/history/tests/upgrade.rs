@@ -24,7 +24,7 @@ fn sized(index: usize, threads: u64, p50_us: f64) -> Entry {
         threads: Some(threads),
         linger_ns: Some(0),
         partitions: Some(1),
-        was_held_back: false,
+        ..SentLoad::default()
     }];
     run
 }

@@ -5,7 +5,7 @@
 //! Cells that differ in any remaining setting go into separate groups of charts.
 
 use crate::analysis::results::schema::Cell;
-use crate::config::keys::factors;
+use crate::config::keys::factors_and_part;
 use crate::config::keys::replication::factors::Factors;
 
 /// A factor that distinguishes cells.
@@ -97,15 +97,15 @@ pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
         let words = |cell: &Cell| factor.words(&cell.factors);
         cells.iter().any(|cell| Some(words(cell)) != first.map(words))
     };
-    let by_durability = factors().any(|factor| factor.key == DURABILITY && varies(factor));
+    let by_durability = factors_and_part().any(|factor| factor.key == DURABILITY && varies(factor));
     let in_series =
         |factor: &Factor| varies(factor) && (!by_durability || factor.key == DURABILITY);
-    let series: Vec<&Factor> = factors().filter(|factor| in_series(factor)).collect();
+    let series: Vec<&Factor> = factors_and_part().filter(|factor| in_series(factor)).collect();
     // Labels omit the factors that all cells share, except acks and durability.
     let in_label = |factor: &&Factor| {
         !in_series(factor) && (varies(factor) || ALWAYS_NAMED.contains(&factor.key))
     };
-    let label: Vec<&Factor> = factors().filter(in_label).collect();
+    let label: Vec<&Factor> = factors_and_part().filter(in_label).collect();
 
     let mut groups: Vec<Group<'_>> = Vec::new();
     for cell in cells {

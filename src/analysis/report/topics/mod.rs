@@ -121,7 +121,7 @@ impl Varying {
                 .windows(2)
                 .any(|two| (factor.value)(&two[0].factors) != (factor.value)(&two[1].factors))
         };
-        Varying(factor::columns(keys::factors()).into_iter().filter(varies).collect())
+        Varying(factor::columns(keys::factors_and_part()).into_iter().filter(varies).collect())
     }
 
     /// Starts a table whose rows are labelled by the columns `leading`, followed by a column for

@@ -10,6 +10,7 @@ use crate::analysis::report::document::{Block, Entry};
 use crate::analysis::report::words::listed;
 use crate::analysis::report::{entries, numbers};
 use crate::analysis::results::schema::{Cell, RunResult, Status};
+use crate::config::keys::replication::factors::PART;
 
 const COLUMNS: [&str; 9] = [
     "ack\np50",
@@ -28,6 +29,9 @@ pub(super) const UNTIL_STEADY: &str = "steady";
 
 /// Says how many cells were measured, how often and for how long.
 pub(crate) fn shape(result: &RunResult) -> String {
+    if let Some(parts) = with_parts(result) {
+        return parts;
+    }
     let load = &result.workload.load;
     let own = result.cells.iter().filter_map(|cell| cell.observation("load.duration"));
     let mut durations = vec![setting(load, "duration")];
@@ -45,6 +49,25 @@ pub(crate) fn shape(result: &RunResult) -> String {
         1 => format!("1 cell (combination of settings), measured {repeats} {length}"),
         all => format!("{all} cells (combinations of settings), each measured {repeats} {length}"),
     }
+}
+
+/// Says how many cells each part of the workload has, or returns `None` if it has no parts.
+fn with_parts(result: &RunResult) -> Option<String> {
+    let parts = result.cells.chunk_by(|one, other| one.factors.part == other.factors.part);
+    let phrases = parts.map(|cells| {
+        let load = &result.workload_of(&cells[0]).load;
+        format!(
+            "{} in the {} part ({} x {}{})",
+            cells.len(),
+            (PART.value)(&cells[0].factors),
+            setting(load, "repeats"),
+            if result.is_burst(&cells[0]) { "up to " } else { "" },
+            setting(load, "duration")
+        )
+    });
+    let (all, phrases) = (result.cells.len(), phrases.collect::<Vec<_>>());
+    (!result.parts.is_empty())
+        .then(|| format!("{all} cells (combinations of settings): {}", listed(&phrases)))
 }
 
 /// Describes the topic's replication, the kind of load and the brokers in one line.

@@ -34,6 +34,7 @@ fn result() -> RunResult {
             offsets_topic: BTreeMap::new(),
             group_event: Vec::new(),
         },
+        parts: BTreeMap::new(),
         sweeps: Vec::new(),
         cells: Vec::new(),
         warnings: vec![Warning::background("w")],

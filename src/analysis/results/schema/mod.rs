@@ -12,6 +12,7 @@ use serde_json::Value;
 
 mod group;
 mod latency;
+mod parts;
 mod repeat;
 
 pub use super::warnings::CellWarning;
@@ -82,7 +83,10 @@ pub struct RunResult {
     pub floors: Vec<Value>,
     /// The workload that was run, with every default spelled out.
     pub workload: Workload,
-    /// The cells, in matrix order.
+    /// The settings of each `[[part]]` of the workload that was run, by the part's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub parts: BTreeMap<String, Workload>,
+    /// The cells, in matrix order. Those of the workload's parts follow those of its main part.
     pub cells: Vec<Cell>,
     /// The load sweeps, each of which groups the cells that differ only in their rate.
     #[serde(default)]

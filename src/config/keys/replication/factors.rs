@@ -110,6 +110,9 @@ pub struct Factors {
     /// The emulated round-trip time between zones, as a duration such as `2ms`; absent for `0s`.
     #[serde(default = "unvaried::zone_rtt", skip_serializing_if = "unvaried::is_zone_rtt")]
     pub zone_rtt: String,
+    /// The name of the workload's `[[part]]` that has the cell; absent in the main part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<String>,
 }
 
 /// The values that are assumed for a setting when a result was written before that setting could be
@@ -214,6 +217,7 @@ impl Factors {
             preset_overrides: (has_preset && !overrides.is_empty()).then(|| overrides.join(",")),
             log_layout: cell.cluster.log_layout.name().to_owned(),
             zone_rtt: show_duration(cell.cluster.zone_rtt),
+            part: None,
         }
     }
 
@@ -382,6 +386,16 @@ pub const FACTORS: [Factor<Factors>; 27] = [
         factors.preset.as_deref().unwrap_or(Preset::Default.name()).to_owned()
     }),
 ];
+
+/// The part of the workload. Reports show it like a factor, although no matrix varies it.
+pub(crate) const PART: Factor<Factors> = Factor {
+    key: "part",
+    level: Level::Block,
+    heading: Some("part"),
+    value: |factors| factors.part.as_deref().unwrap_or("main").to_owned(),
+    in_name: Said::Never,
+    in_words: Said::Words(|factors| format!("{} part", factors.part.as_deref().unwrap_or("main"))),
+};
 
 /// Returns whether `log_layout` is not the default although it has no effect, because the system is
 /// Kafka or the durability mode is a `page-cache` one.

@@ -79,6 +79,9 @@ keys! {
         /// in_flight_max requests in flight, but a partition waits if a consumer is about to fall
         /// behind its retention.bytes.
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
+        /// Under mode = "max", ends a repeat before its duration once the records of the measured
+        /// period add up to this size on all replicas together; 0 for no limit.
+        write_bytes_max: u64 = key(0, bytes(0..=1 << 50));
         /// The distribution of the intervals between records in an open loop.
         arrival: Arrival = key(Arrival::Uniform, choice(&Arrival::ALL));
         /// The number of the load generator's producer threads. A cell uses at most one per

@@ -21,6 +21,7 @@ pub fn json_schema() -> Value {
     });
     let faults_about = "Faults to inject during each cell's measured period.";
     let group_events_about = "Membership changes of the consumer group.";
+    let parts_about = "Variants of the workload, which `ackmark run` measures after it.";
     let mut properties: Map<_, _> = [
         (
             "name".to_owned(),
@@ -28,6 +29,7 @@ pub fn json_schema() -> Value {
         ),
         ("fault".to_owned(), described(faults(), faults_about)),
         ("group_event".to_owned(), described(group_events(), group_events_about)),
+        ("part".to_owned(), described(parts(), parts_about)),
     ]
     .into_iter()
     .collect();
@@ -110,6 +112,22 @@ fn group_events() -> Value {
         ("for", "How long each member is away or paused.", time_above_zero().schema()),
     ];
     several(keys.into(), &["kind", "at"])
+}
+
+fn parts() -> Value {
+    let keys = [
+        (
+            "name",
+            "The word that the part adds to the names of its cells.",
+            json!({ "type": "string", "pattern": "^[A-Za-z0-9-]{1,32}$" }),
+        ),
+        (
+            "set",
+            "The settings in which the part differs, each as KEY=VALUE for --set.",
+            json!({ "type": "array", "items": { "type": "string", "pattern": "=" } }),
+        ),
+    ];
+    several(keys.into(), &["name"])
 }
 
 /// Returns the schema of an array of tables with `keys`.

@@ -50,7 +50,7 @@ fn the_schema_has_the_reader_s_keys() {
         let known = known(&format!("name = \"n\"\n[{table}]\n"));
         assert_eq!(keys(&schema["properties"][table]), known.iter().collect::<Vec<_>>());
     }
-    for several in ["fault", "group_event"] {
+    for several in ["fault", "group_event", "part"] {
         let known = known(&format!("name = \"n\"\n[[{several}]]\n"));
         let items = &schema["properties"][several]["items"];
         assert_eq!(keys(items), known.iter().collect::<Vec<_>>());
@@ -130,7 +130,9 @@ fn verdict(table: &str, key: &str, value: &str) -> Result<Workload, String> {
         ("load", key) if OF_PRODUCERS.contains(&key) && value != default_of(table, key) => {
             ("producers = 1\n", "")
         }
-        ("load", "backlog_bytes") if value.parse::<u64>().is_ok() => ("mode = \"max\"\n", ""),
+        ("load", "backlog_bytes" | "write_bytes_max") if value.parse::<u64>().is_ok() => {
+            ("mode = \"max\"\n", "")
+        }
         ("offsets_topic", "min_isr") => {
             ("", "cluster.brokers = 64\ncluster.replication_factor = 64\n")
         }

@@ -90,6 +90,10 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         may_reuse_bodies: false,
         preparation_max: PREPARATION_MAX,
         start_at: None,
+        measured_records_max: (load.write_bytes_max > 0).then(|| {
+            let replicated_bytes = cell.record_bytes * workload.cluster.replication_factor;
+            load.write_bytes_max.div_ceil(replicated_bytes as u64)
+        }),
     })
 }
 

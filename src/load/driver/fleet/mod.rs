@@ -156,6 +156,14 @@ impl Fleet {
         }
     }
 
+    /// Ends the load of all producers at `at`, before its planned end.
+    pub(super) fn end_at(&mut self, at: MonotonicTime) {
+        for (index, producer) in self.producers.iter_mut().enumerate() {
+            producer.end_at(at);
+            self.deadlines.hasten(index, MonotonicTime::ZERO);
+        }
+    }
+
     pub(super) fn owns(&self, connection: ConnectionId) -> bool {
         self.by_connection.contains_key(&connection)
     }

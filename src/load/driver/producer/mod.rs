@@ -334,6 +334,11 @@ impl Producer {
         self.channels.iter_mut().for_each(|channel| channel.was_used = false);
     }
 
+    /// Ends the load at `at`, before its planned end.
+    pub(super) fn end_at(&mut self, at: MonotonicTime) {
+        self.source.extend_to(self.elapsed_ns(at));
+    }
+
     /// Reopens the lost connections whose pause before reconnecting has ended.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         for &index in &self.active {

@@ -1,4 +1,5 @@
-//! Tests that a load at maximum throughput stays within the retention of its slowest consumer.
+//! Tests that a load at maximum throughput stays within the retention of its slowest consumer,
+//! and within its limit of records.
 
 use super::*;
 use crate::kafka::types::MonotonicTime;
@@ -53,6 +54,32 @@ fn the_clusters_default_retention_holds_producers_back_unless_the_topic_has_its_
         run_part(&mut fake, &spec).unwrap().evidence.producer.was_held_back
     };
     assert_eq!([Vec::new(), unpaced("-1").topic_configs].map(held_back), [Some(true), None]);
+}
+
+#[test]
+fn a_load_ends_in_order_once_it_has_sent_its_records() {
+    let unlimited = run(&mut Fake::new(3), &unpaced("-1")).unwrap();
+    let all = unlimited.counts.records_sent;
+    for (producers, warmup_ms) in [(0, 0), (0, 100), (3, 0)] {
+        let mut spec = CellSpec {
+            measured_records_max: Some(all / 4),
+            warmup: Duration::from_millis(warmup_ms),
+            ..unpaced("-1")
+        };
+        spec.producers.count = producers;
+        let outcome = run(&mut Fake::new(3), &spec).unwrap();
+        let counts = &outcome.counts;
+        assert!((all / 4..all / 3).contains(&counts.records_sent), "{all}: {counts:?}");
+        assert_eq!(
+            [counts.records_acknowledged, counts.records_consumed],
+            [counts.records_sent; 2]
+        );
+        assert!(!outcome.interrupted && outcome.wall < spec.duration / 2, "{:?}", outcome.wall);
+        let ratio = outcome.achieved_records_per_s / unlimited.achieved_records_per_s;
+        assert!(producers > 0 || (0.9..1.1).contains(&ratio), "{ratio}");
+    }
+    let spec = CellSpec { measured_records_max: Some(2 * all), ..unpaced("-1") };
+    assert_eq!(run(&mut Fake::new(3), &spec).unwrap().counts.records_sent, all);
 }
 
 #[test]

@@ -95,6 +95,7 @@ fn spec() -> CellSpec {
         may_reuse_bodies: false,
         preparation_max: Duration::ZERO,
         start_at: None,
+        measured_records_max: None,
     }
 }
 

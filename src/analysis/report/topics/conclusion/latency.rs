@@ -24,7 +24,9 @@ struct Row<'a> {
 /// acknowledged, as under `acks=0`.
 pub(super) fn of(result: &RunResult) -> Block {
     let mut cells = complete_cells(result);
-    cells.retain(|cell| cell.latency.acknowledged.count > 0);
+    // The latencies of a part that is a burst only show how many requests it keeps in flight.
+    let is_shown = |cell: &Cell| cell.factors.part.is_none() || !result.is_burst(cell);
+    cells.retain(|cell| cell.latency.acknowledged.count > 0 && is_shown(cell));
     let percentiles = metrics::acknowledgement();
     let mut blocks = match (&cells[..], rows(&cells)) {
         ([], _) => return Block::paragraph(""),
@@ -154,8 +156,7 @@ fn shared(cells: &[&Cell], description: fn(&Cell) -> String) -> Option<String> {
     cells.iter().all(|cell| description(cell) == first).then_some(first)
 }
 
-/// Returns the name of `cell` without its `acks`, and without the rate that ends the name of a cell
-/// of an earlier edition of the workload.
+/// Returns the name of `cell` without its `acks`, and without the rate that may end it.
 fn settings(cell: &Cell) -> String {
     let rate = cell.factors.rate_per_s.map(|rate| format!("{rate}/s"));
     let is_setting = |word: &&str| !word.starts_with("acks=") && Some(*word) != rate.as_deref();
