@@ -301,8 +301,8 @@ fn a_second_stall_counts_and_a_later_unrelated_one_does_not() {
 #[test]
 fn only_the_commits_within_a_client_s_worst_wait_count_as_its_wait_for_the_controller() {
     let evidence = LongOutageEvidence {
-        writes: vec![100 * MS..1_755 * MS],
-        other_writes: vec![100 * MS..700 * MS],
+        writes: vec![0..2 * MS, 100 * MS..1_755 * MS],
+        other_writes: vec![0..2 * MS, 100 * MS..700 * MS],
         ..LongOutageEvidence::default()
     };
     let controller_ms = |events: Vec<IsrEventKind>| {
@@ -323,7 +323,7 @@ fn an_outage_in_which_leaders_change_is_broken_down_by_cause_too() {
         first_commit_ns: Some(first_commit * MS),
     };
     let causes = |resumed: u64, events: Vec<IsrEventKind>| {
-        let (faults, held) = (vec![("follower", 100..500)], vec![100..resumed + 1]);
+        let (faults, held) = (vec![("follower", 100..500)], vec![100..resumed + 1, 3_300..3_800]);
         Scene { faults, held, events, ..Scene::default() }.causes(Acks::Leader)
     };
     assert_eq!(causes(301, vec![led(301)]), [201, 0, 0, 0, 0, 1]);
