@@ -130,6 +130,17 @@ keys! {
         /// (`replica.fetch.max.bytes`).
         replica_fetch_bytes_max as "replica.fetch_bytes_max": usize =
             Cluster::replica_fetch_bytes_max();
+        /// The most bytes that a follower fetches per request, over all partitions
+        /// (`replica.fetch.response.max.bytes`).
+        replica_fetch_response_bytes_max as "replica.fetch_response_bytes_max": usize =
+            key(10 << 20, bytes(1 << 10..=i32::MAX as u64));
+        /// Whether a classic follower with a backlog has one request in flight, as in Kafka, instead
+        /// of two.
+        replica_single_fetch as "replica.single_fetch": bool = key(false, Flag);
+        /// The size of the receive buffer of a follower's sockets
+        /// (`replica.socket.receive.buffer.bytes`). With 0, the kernel sizes it.
+        replica_socket_buffer_bytes as "replica.socket_buffer_bytes": usize =
+            key(0, bytes(0..=i32::MAX as u64));
         /// Whether a follower fetches again at once, or only when the previous records are durable.
         replica_fetch_pipeline as "replica.fetch_pipeline": FetchPipeline =
             Cluster::fetch_pipeline();

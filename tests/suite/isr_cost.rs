@@ -217,3 +217,32 @@ fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0, "{flags}");
     }
 }
+
+#[test]
+fn followers_that_cannot_keep_up_through_their_socket_buffers_are_an_answer() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    let flags = "--rate 1MB/s --socket-buffer 4KiB --set zone_rtt=20ms --partitions 3 --durability \
+                 page-cache";
+    let (status, text, errors) =
+        ackmark(root, &format!("isr-cost . --json --only long-outage --incident freeze {flags}"));
+    assert_eq!(status, Some(0), "{errors}");
+    let answer: Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(crate::schemas::complaints_of("isr-cost", &answer), Vec::<String>::new());
+    let long = &answer["long_outage"];
+    assert_eq!(long["overloaded"], true, "{long}");
+    // The window of 4,915 bytes is an upper bound on any machine.
+    assert!(long["copy_bytes_per_s"].as_f64().unwrap() <= 245_750.0, "{long}");
+
+    let stored = fs::read_dir(root.join("results/isr-cost")).unwrap().next().unwrap().unwrap();
+    let stored = format!("results/isr-cost/{}", stored.file_name().display());
+    for (arguments, phrase) in [
+        (format!("report {stored}"), "The followers never catch up at this load"),
+        (format!("report {stored} --html -"), "--socket-buffer 64KiB"),
+        (format!("trend {stored} --allow debug-build --commit abc"), "isr-cost"),
+    ] {
+        let (status, text, errors) = ackmark(root, &arguments);
+        assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
+        assert!(text.contains(phrase), "{arguments}: {text}");
+    }
+}

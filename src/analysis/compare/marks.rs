@@ -41,12 +41,15 @@ pub(crate) enum Mark {
     LimitedLag,
     /// The producers of an OpenMessaging Benchmark workload ran as independent clients.
     OmbProducers,
+    /// The incidents of `isr-cost` ran within Kafka's limits on the followers' fetches, and with
+    /// its controller's append linger.
+    KafkaLimits,
     /// A mark on which no rule depends, such as a segment preparation or one of a later release.
     Other(String),
 }
 
 /// The marks that have no value, with their stored texts.
-const FIXED: [(Mark, &str); 11] = [
+const FIXED: [(Mark, &str); 12] = [
     (Mark::Journal, "journal"),
     (Mark::BrokerLinger, "linger per broker"),
     (Mark::Librdkafka, "client librdkafka"),
@@ -58,6 +61,7 @@ const FIXED: [(Mark, &str); 11] = [
     (Mark::AllPartitions, "shares on all partitions"),
     (Mark::LimitedLag, "consumers within the retention"),
     (Mark::OmbProducers, "OpenMessaging's producers"),
+    (Mark::KafkaLimits, "Kafka's fetch limits and append linger"),
 ];
 
 impl Mark {

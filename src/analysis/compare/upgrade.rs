@@ -22,6 +22,10 @@ use crate::analysis::results::sent_load::SentLoad;
 /// baseline divided by it. The value is a judgement, not derived from measurements.
 const EXCUSED_FACTOR: f64 = 2.0;
 
+/// The time that [`Mark::KafkaLimits`] can add to a wait for the controller, in nanoseconds: the
+/// append linger of 25 ms of its own commit, and of one that was already under way.
+const APPEND_LINGERS_NS: u64 = 50_000_000;
+
 /// The settings that are derived from a producer configuration file. Some are derived only by the
 /// releases that have `load.client`.
 const PRODUCER_FILE_SETTINGS: [&str; 16] = [
@@ -111,6 +115,8 @@ pub(crate) struct Excuse {
     pub(crate) moves_rate: bool,
     /// The additional time that a record may wait in its batch, in nanoseconds.
     added_wait_ns: u64,
+    /// The factor by which a rate may fall.
+    rate_factor: f64,
 }
 
 impl Excuse {
@@ -122,6 +128,16 @@ impl Excuse {
         // a change, even together with an upgrade.
         if before.has(&Mark::Journal) != after.has(&Mark::Journal) {
             return None;
+        }
+        if !before.has(&Mark::KafkaLimits) && after.has(&Mark::KafkaLimits) {
+            return Some(Excuse {
+                changes: Mark::KafkaLimits.to_string(),
+                moves_rate: true,
+                added_wait_ns: APPEND_LINGERS_NS,
+                // The earlier copying rate grew with the CPUs and ignored the distance, so it says
+                // nothing about the rate within the limits.
+                rate_factor: f64::INFINITY,
+            });
         }
         let rules = rules(before, after, is_reread);
         let rules: Vec<&Rule> = rules.iter().filter(|rule| rule.applies).collect();
@@ -136,6 +152,7 @@ impl Excuse {
                 true => new_linger_ns,
                 false => new_linger_ns.saturating_sub(old_linger_ns),
             },
+            rate_factor: EXCUSED_FACTOR,
         })
     }
 
@@ -161,7 +178,7 @@ impl Excuse {
     /// rate, or a latency in nanoseconds.
     fn bound(&self, base: f64, is_rate: bool) -> f64 {
         match is_rate {
-            true => base / EXCUSED_FACTOR,
+            true => base / self.rate_factor,
             false => base * EXCUSED_FACTOR + self.added_wait_ns as f64,
         }
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::analysis::compare::row::Metric;
+use crate::analysis::compare::single_values;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
 
@@ -96,7 +97,7 @@ impl Entry {
                 interval: None,
             }
         };
-        let SingleValues { name, settings, values } = measured;
+        let SingleValues { name, settings, values, .. } = measured;
         let values = values.iter().filter(|value| value.value.is_finite());
         let judged = values.clone().filter(|value| value.is_judged);
         self.single_values.insert(name.clone(), judged.map(|value| value.name.clone()).collect());
@@ -104,7 +105,7 @@ impl Entry {
             name: name.clone(),
             settings: digest(settings),
             figures: values.map(figure).collect(),
-            method: None,
+            method: single_values::method(measured),
         });
         let own = settings::publishable(settings.clone()).into_iter();
         self.workload_settings.extend(own.map(|(key, value)| (format!("{name}: {key}"), value)));

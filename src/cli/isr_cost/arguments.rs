@@ -5,14 +5,17 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::fetching::FetchingFlags;
 use crate::cli::exit::Failure;
 use crate::cli::survey::flags::{self, Rate};
 use crate::cli::survey::{budget, kafka};
 use crate::cli::{fetch_kafka, run, say};
 use crate::config::hosts::HostFile;
+use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::config::units::duration_from_str;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::long_outage::incident::Incident;
+use crate::studies::isr_cost::long_outage::load::Adjustable;
 use crate::studies::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
 use crate::studies::isr_cost::plan::Choices;
 use crate::studies::isr_cost::run::{Job, Measurement};
@@ -115,7 +118,7 @@ struct LongFlags {
     #[arg(long, value_name = "TIME", value_parser = long_outage)]
     long_outage: Option<Duration>,
     /// The acks=1 load in bytes, bits or records per second, such as 400Mbit/s or 20k/s [default:
-    /// 50MB/s]
+    /// 50MB/s, or less if the space, the speed or the distance requires it]
     #[arg(long, value_name = "RATE", value_parser = flags::rate)]
     rate: Option<Rate>,
     /// Number of partitions that the load is spread over [default: 24]
@@ -125,6 +128,8 @@ struct LongFlags {
     #[arg(long, visible_alias = "record-size", value_name = "SIZE")]
     #[arg(value_parser = flags::record_bytes)]
     record_bytes: Option<u32>,
+    #[command(flatten)]
+    fetching: FetchingFlags,
     /// Brokers to measure. With kafka, only the long outage runs, and min ISR 1 stands in for a
     /// cluster without the gate
     #[arg(long, default_value = "ackmark", ignore_case = true)]
@@ -180,12 +185,21 @@ impl IsrCostArguments {
         let rate = long.rate.unwrap_or(DEFAULT_RATE);
         rate.question("--rate").inspect(|question| say(question));
         let record_bytes = long.record_bytes.unwrap_or(DEFAULT_RECORD_BYTES);
+        let properties =
+            choices.settings.get(PROPERTIES_KEY).filter(|_| long.system == System::Kafka);
         let long = LongChoices {
             outage: long.long_outage.unwrap_or(DEFAULT_LONG_OUTAGE),
             bytes_per_s: rate.bytes_per_s("--rate", record_bytes.into(), long.system)?,
             partitions: long.partitions.unwrap_or(DEFAULT_PARTITIONS),
             record_bytes,
             system: long.system,
+            fetching: long.fetching.fetching(properties.map_or("", String::as_str))?,
+            adjustable: match (long.rate, long.partitions) {
+                (Some(_), _) => Adjustable::Nothing,
+                (None, Some(_)) => Adjustable::Rate,
+                (None, None) => Adjustable::RateAndPartitions,
+            },
+            lowered: None,
         };
         let incidents = self.incidents()?;
         Ok(Job { choices, long, incidents, only, has_budget: self.budget.is_some() })
@@ -252,6 +266,8 @@ impl IsrCostArguments {
                 ("--rate", long.rate.is_some()),
                 ("--partitions", long.partitions.is_some()),
                 ("--record-bytes", long.record_bytes.is_some()),
+                ("--fetchers", long.fetching.fetchers.is_some()),
+                ("--socket-buffer", long.fetching.socket_buffer.is_some()),
             ],
         };
         flags.into_iter().filter_map(|(flag, is_given)| is_given.then_some(flag)).collect()

@@ -2,6 +2,7 @@
 //! add to a write.
 
 mod arguments;
+mod fetching;
 
 use std::path::Path;
 use std::sync::atomic::Ordering;

@@ -394,7 +394,7 @@ impl<P: ShardEnv> Host<P> {
 
     #[cold]
     fn connected(&mut self, io: &mut dyn Io, connection: ConnectionId) {
-        if !self.following.connected(connection)
+        if !self.following.connected(cx!(self, io), connection)
             && let Some(link) = &mut self.link
         {
             link.connected(cx!(self, io), connection);

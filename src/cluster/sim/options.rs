@@ -381,7 +381,7 @@ fn broker_config(random: &mut Random) -> BrokerConfig {
     let durability = random.pick(&[PageCache, PageCache, Fsync]);
     let shards = random.pick(&[1, 1, 2]);
     let memory_bytes = random.pick(&[1, 4, usize::MAX]);
-    BrokerConfig {
+    let config = BrokerConfig {
         cluster_id: CLUSTER.to_owned(),
         controllers: (0..VOTERS).map(|voter| Address::Controller(voter).socket()).collect(),
         shards,
@@ -399,7 +399,8 @@ fn broker_config(random: &mut Random) -> BrokerConfig {
         ]),
         upload_bytes_max: 1 << 10,
         ..BrokerConfig::plain()
-    }
+    };
+    BrokerConfig { replica_fetch_response_bytes_max: 10 * config.replica_fetch_bytes_max, ..config }
 }
 
 fn network_options(random: &mut Random) -> NetworkOptions {

@@ -33,6 +33,7 @@ pub use crate::config::keys::rebalance::group::{
 };
 pub(crate) use crate::config::keys::rebalance::upgrade::Offers;
 pub use crate::config::keys::replication::cluster::{Cluster, CommitRouteChoice};
+pub(crate) use crate::config::keys::replication::fetching::{self, Fetching};
 pub use crate::config::keys::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };

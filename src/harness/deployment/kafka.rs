@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::secrets::HIDDEN;
 use crate::config::setup::brokers::SHARED;
-use crate::config::workload::Cluster as Settings;
+use crate::config::workload::{Cluster as Settings, Fetching};
 use crate::kafka::types::BrokerId;
 
 use super::child::{Launch, end_with_parent};
@@ -191,6 +191,12 @@ impl Nodes<'_> {
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
         let properties = self.settings.kafka_properties.iter().chain(&self.jars.unstored.0);
         own.extend(properties.map(|(key, value)| (&**key, value.clone())));
+        for (key, value) in self.settings.fetching.into_iter().flat_map(Fetching::kafka_properties)
+        {
+            if own.iter().all(|(other, _)| *other != key) {
+                own.push((key, value));
+            }
+        }
         let name = format!("broker-{id}");
         let file = self.write_properties(&name, id, &own)?;
         // Formatting a broker's directory only writes `meta.properties`. Write the file directly,
@@ -371,7 +377,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let text = "name = \"n\"\n[cluster]\nsession_timeout = \"2s\"\nheartbeat_interval = \"200ms\"\nzones = \"a\"\n\
                     kafka_heap_bytes = '2GiB'\nkafka_properties = 'num.io.threads=4, a = b'";
-        let workload = Workload::from_text(Path::new("n.toml"), text).expect("a good one");
+        let mut workload = Workload::from_text(Path::new("n.toml"), text).expect("a good one");
+        workload.cluster.fetching = Some(Fetching { fetchers: 3, ..Fetching::KAFKA });
         let unstored = UnstoredProperties(vec![("log.plugin.pin".to_owned(), "x".to_owned())]);
         let jars = Jars { folder: PathBuf::from("jars"), version: String::new(), unstored };
         let nodes = Nodes {
@@ -403,6 +410,7 @@ mod tests {
             "broker.rack=a",
             "num.io.threads=4",
             "a=b",
+            "num.replica.fetchers=3",
         ] {
             assert!(lines.contains(&line), "no {line} in\n{told}");
         }

@@ -62,6 +62,10 @@ pub(super) fn broker_config(
     doors: &BrokerAddresses,
 ) -> BrokerConfig {
     let settings = &plan.settings.with_preset(plan.preset, plan.durability);
+    let plain = BrokerConfig::plain();
+    // On this machine, the emulated links stand for the followers' socket buffers.
+    let over_network = settings.fetching.filter(|_| plan.hosts.is_some());
+    let socket_buffer_bytes = over_network.and_then(|fetching| fetching.socket_buffer_bytes);
     BrokerConfig {
         node_id: id,
         cluster_id: cluster_id(plan),
@@ -96,6 +100,13 @@ pub(super) fn broker_config(
         replica_fetch_wait_max: settings.replica_fetch_wait_max,
         replica_fetch_backoff: settings.replica_fetch_backoff,
         replica_fetch_bytes_max: settings.replica_fetch_bytes_max,
+        // Without Kafka's limits, a response grows with the limit for one partition.
+        replica_fetch_response_bytes_max: match settings.fetching {
+            Some(_) => plain.replica_fetch_response_bytes_max,
+            None => (10 * settings.replica_fetch_bytes_max).min(i32::MAX as usize),
+        },
+        replica_single_fetch: settings.fetching.is_some(),
+        replica_socket_buffer_bytes: socket_buffer_bytes.unwrap_or(0) as usize,
         replica_fetch_pipeline: plan.variant.fetch_pipeline,
         replica_serve_followers: plan.variant.serve_followers,
         replica_fetch_depth: settings.fetch_depth,
@@ -116,7 +127,7 @@ pub(super) fn broker_config(
             journal_directory: journal_directory(plan, id),
             ..StorageConfig::of(settings, plan.variant.log_layout)
         },
-        ..BrokerConfig::plain()
+        ..plain
     }
 }
 
@@ -133,7 +144,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::config::workload::Workload;
+    use crate::config::workload::{Fetching, Workload};
 
     /// Checks the value that a controller parses from its generated configuration file.
     #[test]
@@ -149,6 +160,21 @@ mod tests {
         assert_eq!(told("controllers = 3"), Duration::from_secs(1));
         let written = "controllers = 3\ncontroller_election_timeout = \"250ms\"";
         assert_eq!(told(written), Duration::from_millis(250));
+    }
+
+    #[test]
+    fn only_kafkas_limits_keep_a_response_at_ten_mebibytes() {
+        let text = "name = 'n'\n[cluster]\nreplica_fetch_bytes_max = '8MiB'\n";
+        let mut workload = Workload::from_text(Path::new("n.toml"), text).unwrap();
+        let listen = ([127, 0, 0, 1], 0).into();
+        let doors = BrokerAddresses { listen, controllers: Vec::new(), advertised: None };
+        for (fetching, expected) in [(None, 80 << 20), (Some(Fetching::KAFKA), 10 << 20)] {
+            workload.cluster.fetching = fetching;
+            let plan = Plan::plain(&workload, Path::new("ackmark"), PathBuf::new());
+            let config = broker_config(&plan, BrokerId(1), &doors);
+            assert_eq!(config.replica_fetch_response_bytes_max, expected);
+            assert_eq!(config.replica_single_fetch, fetching.is_some());
+        }
     }
 
     #[test]

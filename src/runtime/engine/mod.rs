@@ -308,6 +308,15 @@ pub trait Io {
     ) -> std::io::Result<()> {
         Err(std::io::ErrorKind::Unsupported.into())
     }
+    /// Sets SO_RCVBUF on an established connection, as Kafka's
+    /// `replica.socket.receive.buffer.bytes` does.
+    fn limit_receive_buffer(
+        &mut self,
+        _connection: ConnectionId,
+        _bytes: usize,
+    ) -> std::io::Result<()> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
     /// Sends one frame: a length prefix, then `head`, then the pieces of `payload` in order. Does
     /// nothing if the connection has closed.
     ///

@@ -99,6 +99,11 @@ pub(super) fn set_send_buffer(socket: &OwnedFd, bytes: usize) -> io::Result<()> 
     set_option(socket, libc::SOL_SOCKET, libc::SO_SNDBUF, i32::try_from(bytes).unwrap_or(i32::MAX))
 }
 
+/// Sets SO_RCVBUF, which the kernel treats as it does SO_SNDBUF.
+pub(super) fn set_receive_buffer(socket: &OwnedFd, bytes: usize) -> io::Result<()> {
+    set_option(socket, libc::SOL_SOCKET, libc::SO_RCVBUF, i32::try_from(bytes).unwrap_or(i32::MAX))
+}
+
 /// Turns Nagle's algorithm off, so that a small frame such as an acknowledgement is sent without
 /// delay.
 pub(super) fn set_no_delay(socket: &OwnedFd) -> io::Result<()> {

@@ -10,6 +10,7 @@ use toml::{Table, Value};
 
 use crate::analysis::results::rule_costs::{HEALTHY_WORKLOADS, OUTAGE_WORKLOADS};
 use crate::config::units::show_duration;
+use crate::config::workload::Cluster;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::outage::{AWAY_MAX, LAG_LIMIT, LEAD_MS, STEP_MAX};
@@ -210,6 +211,7 @@ impl Plan {
                 show_duration(least)
             ));
         }
+        check_session(&settings, lag_limit, commit)?;
         // The followers rejoin the ISR one commit at a time. One more commit is added as a margin.
         let most_paused = (replication_factor - min_isr + 1).min(replication_factor - 1);
         let gap = RECOVERY * time_scale + commit * (most_paused + 1);
@@ -397,6 +399,33 @@ impl Plan {
     }
 }
 
+/// Fails if the controller would usually fence a paused follower before its leader has removed it
+/// from the ISR. The short outages are timed from the leader's proposal, so they would be unusable.
+fn check_session(
+    settings: &BTreeMap<String, String>,
+    lag_limit: Duration,
+    commit: Duration,
+) -> Result<(), String> {
+    let time = |key, default| settings::duration(settings, key).unwrap_or(default);
+    let session = time("session_timeout", Cluster::session_timeout().default);
+    let heartbeat = time("heartbeat_interval", Cluster::heartbeat_interval().default);
+    // On average, the last heartbeat was half an interval before the pause, and the leader proposes
+    // the removal 1.25 lag limits after it.
+    let least = heartbeat / 2 + lag_limit * 5 / 4 + commit;
+    // The workload's parser reports a session that is too short for the heartbeats.
+    if session >= least || session <= heartbeat {
+        return Ok(());
+    }
+    Err(format!(
+        "--set session_timeout={}: must be at least {} for the short outages, which time a leader's \
+         removal of a follower after the lag limit of {}; raise it, lower {LAG_LIMIT_KEY}, or pass \
+         --only long-outage",
+        show_duration(session),
+        show_duration(Duration::from_millis(least.as_micros().div_ceil(1_000) as u64)),
+        show_duration(lag_limit),
+    ))
+}
+
 /// Returns a workload without faults, in which `keys` are divided between `[cluster]` and `[load]`.
 pub(super) fn workload_tables(name: &str, keys: &BTreeMap<&str, String>, matrix: Table) -> Table {
     let table = |is_load: bool| -> Table {
@@ -409,4 +438,25 @@ pub(super) fn workload_tables(name: &str, keys: &BTreeMap<&str, String>, matrix:
     document.insert("load".to_owned(), table(true).into());
     document.insert("matrix".to_owned(), matrix.into());
     document
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::studies::isr_cost::tests::choices;
+
+    #[test]
+    fn a_session_that_expires_before_the_leader_acts_is_refused_for_the_short_outages_only() {
+        let with_session = |session| {
+            let timeouts = [("heartbeat_interval", "100ms"), (LAG_LIMIT_KEY, "1s")];
+            choices(3, 2, &[timeouts[0], timeouts[1], ("session_timeout", session)])
+        };
+        let planned = |session| Plan::new(&with_session(session), SyncTimes::default());
+        for session in ["300ms", "1299ms"] {
+            let refusal = planned(session).unwrap_err();
+            assert!(refusal.contains("must be at least 1s300ms"), "{refusal}");
+            Plan::of_cluster(&with_session(session)).unwrap();
+        }
+        planned("1300ms").unwrap();
+    }
 }

@@ -91,12 +91,11 @@ pub(super) fn blocks(record: &Record) -> Vec<Block> {
 
 /// Returns a table of all clients for each incident. The section is empty if there was none.
 pub(super) fn incidents_section(record: &Record) -> Block {
-    match record.incidents.is_empty() {
-        true => Block::group(Vec::new()),
-        false => {
-            let tables = record.incidents.iter().map(|long| long.table().into());
-            Block::section("Each client in each incident", tables.collect())
-        }
+    let timed = record.incidents.iter().filter(|long| !long.overloaded);
+    let tables: Vec<Block> = timed.map(|long| long.table().into()).collect();
+    match tables.is_empty() {
+        true => Block::group(tables),
+        false => Block::section("Each client in each incident", tables),
     }
 }
 

@@ -96,8 +96,7 @@ impl FetchWriter {
             replica: Some(FetchingReplica { id: config.node_id, epoch: cx.shard.epoch }),
             max_wait_ms: limits.max_wait_ms,
             min_bytes: i32::from(limits.max_wait_ms > 0),
-            // As in Kafka's defaults, a response may hold ten times the limit of one partition.
-            max_bytes: i32::try_from(config.replica_fetch_bytes_max * 10).unwrap_or(i32::MAX),
+            max_bytes: config.replica_fetch_response_bytes_max as i32,
             session_id: limits.session.0,
             session_epoch: limits.session.1,
             trace_high_watermark: false,

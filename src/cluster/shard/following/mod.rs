@@ -5,12 +5,13 @@
 //! A classic follower fetches a partition again once the last response is durable, so its fetch offset
 //! is its acknowledgement. A pipelined one fetches at once, and acknowledges by separate requests for no
 //! records. No partition waits for another: a request may follow one that is parked at the leader, which
-//! then completes the earlier one.
+//! then completes the earlier one. `backlog` can restrict that to what Kafka does.
 //!
 //! This file sends requests; `response` handles what comes back. `fetch` converts between the wire and
 //! the state machine, `leader_offsets` looks up the ends of the leader's log, and `objects` reads
 //! batches from the object store. In `FetchMode::Streamed`, `stream` replaces the session.
 
+mod backlog;
 mod fetch;
 mod leader_offsets;
 mod objects;
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use self::backlog::Backlog;
 use self::fetch::{BatchLists, FetchLimits, FetchWriter};
 use self::leader_offsets::OffsetLookup;
 use self::objects::ObjectReads;
@@ -65,6 +67,7 @@ struct Fetcher {
     /// The requests that await a response, oldest first, which is the order of the responses.
     in_flight: VecDeque<InFlight>,
     session: FetchSessionHandler<FollowerFetch>,
+    backlog: Backlog,
     streaming: Streaming,
     writer: FetchWriter,
     /// Responses whose records are being read from the object store.
@@ -158,6 +161,7 @@ impl Fetcher {
             address: None,
             in_flight: VecDeque::new(),
             session: FetchSessionHandler::default(),
+            backlog: Backlog::default(),
             streaming: Streaming::Undecided,
             writer: FetchWriter::default(),
             object_reads: Vec::new(),
@@ -218,6 +222,13 @@ impl Fetcher {
         let has_room = replicas.overview.undurable_bytes <= config.undurable_bytes_max;
         let is_behind = config.replica_fetch_pipeline != FetchPipeline::Classic && !has_room;
         if is_looking_up || is_behind || !self.session.may_send() {
+            return None;
+        }
+        let is_appending = |id| {
+            let replica = replicas.slot(id).and_then(|slot| replicas.get(slot));
+            replica.is_some_and(|one| one.next_fetch.is_none() && one.log.undurable_bytes() > 0)
+        };
+        if self.backlog.holds_back(self.session.in_flight(), is_appending) {
             return None;
         }
         let mut changed = self.session.spare_list();

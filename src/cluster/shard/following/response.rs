@@ -17,7 +17,9 @@ use crate::cluster::shard::replicas::Replicas;
 use crate::cluster::shard::slots::Slot;
 use crate::cluster::shard::state::Context;
 use crate::kafka::protocol::partition::{FollowerFetch, Input};
-use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime, Offset, Purpose, TopicPartition};
+use crate::kafka::types::{
+    BrokerId, ErrorCode, FetchPipeline, MonotonicTime, Offset, Purpose, TopicPartition,
+};
 use crate::kafka::wire;
 use crate::runtime::engine::ConnectionId;
 
@@ -27,11 +29,19 @@ const BUCKET_RETRY: Duration = Duration::from_secs(1);
 
 impl Following {
     /// Marks `connection` as established if it leads to a leader, and returns whether it does.
-    pub(in crate::cluster::shard) fn connected(&mut self, connection: ConnectionId) -> bool {
+    pub(in crate::cluster::shard) fn connected<P: ShardEnv>(
+        &mut self,
+        cx: &mut Context<'_, P>,
+        connection: ConnectionId,
+    ) -> bool {
         let fetcher =
             self.by_leader.values_mut().find(|fetcher| fetcher.connection() == Some(connection));
         let Some(fetcher) = fetcher else { return false };
         fetcher.link = Link::Up(connection);
+        if let bytes @ 1.. = cx.shard.config.replica_socket_buffer_bytes {
+            // This fails only for a socket that has closed, which an event reports.
+            let _ = cx.io.limit_receive_buffer(connection, bytes);
+        }
         true
     }
 
@@ -116,6 +126,16 @@ impl Following {
         };
         fetcher.in_flight.pop_front();
         fetcher.session.handle_response(session_id);
+        let config = &cx.shard.config;
+        if config.replica_single_fetch && config.replica_fetch_pipeline == FetchPipeline::Classic {
+            let room = config.replica_fetch_response_bytes_max.saturating_sub(frame.len());
+            let with_records = self.response.iter().flat_map(|(topic, partitions)| {
+                let partitions = partitions.iter().filter(|(_, records)| records.is_some());
+                partitions
+                    .map(|(one, _)| TopicPartition { topic: topic.id, partition: one.partition })
+            });
+            fetcher.backlog.on_response(room < config.replica_fetch_bytes_max, with_records);
+        }
         // Partitions whose response names no objects in the object store are applied at once. They
         // must not wait for other partitions' objects to be read, because what they report about
         // the fetch session holds only for this connection.

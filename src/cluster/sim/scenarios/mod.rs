@@ -163,6 +163,7 @@ fn towards_long_healing(options: &mut Options) {
     options.broker.log.durability = DurabilityMode::Fsync;
     options.broker.log.memory_bytes = 1;
     options.broker.replica_fetch_bytes_max = 1;
+    options.broker.replica_fetch_response_bytes_max = 10;
     options.broker.replica_fetch_pipeline = FetchPipeline::Classic;
     (options.network.slow_per_mille, options.network.break_per_mille) = (0, 0);
     options.clients.produce_pause_max = MS(3);

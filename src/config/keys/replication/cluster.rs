@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::buckets::BucketUrls;
 use super::election::ElectionConfig;
+use super::fetching::Fetching;
 use super::kafka::Properties;
 use super::preset::Preset;
 use super::storage::{Directory, PREPARATIONS, SizeLimit, TimeLimit};
@@ -235,6 +236,8 @@ keys! {
         /// The most bytes of filler data to write to each file system before measuring, if
         /// `--precondition` is given.
         precondition_bytes: Option<u64> = None;
+        /// Kafka's limits on the followers' fetches, which only `isr-cost` imposes.
+        fetching: Option<Fetching> = None;
     }
 }
 

@@ -6,6 +6,7 @@ pub mod buckets;
 pub mod cluster;
 pub mod election;
 pub mod factors;
+pub(crate) mod fetching;
 mod kafka;
 pub mod load;
 pub mod matrix;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::Plan;
 use crate::config::defaults::CONTROLLER_NODE_ID;
-use crate::config::workload::{Cluster as Settings, Site};
+use crate::config::workload::{Cluster as Settings, Fetching, Site};
 use crate::harness::faults::relay::{End, Relay};
 use crate::kafka::types::BrokerId;
 use crate::runtime::measure::delay::{
@@ -87,7 +87,10 @@ impl Distance {
             true => Setting::ControllerRtt,
             false => Setting::ZoneRtt,
         };
-        Delay { round_trip, jitter: self.settings.zone_jitter, setting }
+        let replicates = matches!((one, other), (Site::Broker(_), Site::Broker(_)));
+        let fetching = self.settings.fetching.filter(|_| replicates);
+        let window_bytes = fetching.and_then(Fetching::window_bytes);
+        Delay { round_trip, jitter: self.settings.zone_jitter, setting, window_bytes }
     }
 
     fn routes(&self, from: Site, controllers: &[SocketAddr]) -> Vec<Route> {
@@ -96,7 +99,7 @@ impl Distance {
         let routes = peers.map(|(to, &address)| Route { address, delay: self.delay(from, to) });
         let buckets = matches!(from, Site::Broker(_)).then(|| {
             let (round_trip, jitter) = (self.zone_rtt, self.settings.zone_jitter);
-            let delay = Delay { round_trip, jitter, setting: Setting::ZoneRtt };
+            let delay = Delay { round_trip, jitter, setting: Setting::ZoneRtt, window_bytes: None };
             Route { address: OTHER_BUCKETS, delay }
         });
         routes.chain(buckets).filter(|route| !route.delay.round_trip.is_zero()).collect()

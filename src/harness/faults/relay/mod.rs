@@ -9,7 +9,8 @@
 //! controller, so the port identifies the caller. All callers share the door to a broker, so there
 //! the relay identifies the caller by the client id in its first request.
 //!
-//! The relay also emulates the network delay between Kafka's nodes.
+//! The relay also emulates the network delay between Kafka's nodes, and the limit that a fixed socket
+//! buffer puts on a connection with that delay.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -24,7 +25,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 
 use crate::kafka::types::{BrokerId, MonotonicTime};
-use crate::runtime::measure::delay::{Hold, Link, Timer};
+use crate::runtime::measure::delay::{Hold, Link, Timer, Window};
 use crate::runtime::measure::{clock, threads};
 
 /// The loopback address on which the relay listens. No outgoing connection uses it as its source
@@ -303,7 +304,7 @@ async fn pump(
     first: Vec<u8>,
 ) {
     let mut queue: VecDeque<(Hold, Vec<u8>)> = VecDeque::new();
-    let mut timer = Timer::default();
+    let (mut timer, mut window) = (Timer::default(), Window::default());
     // The first bytes show whether this is a broker's heartbeat connection to a controller, which a
     // fault can cut separately.
     let mut is_of_heartbeats = None;
@@ -344,7 +345,8 @@ async fn pump(
                         }
                     }
                     Ok(read) => {
-                        queue.push_back((link.depart(clock::now(), delay), buffer[..read].to_vec()));
+                        let hold = link.depart_through(&mut window, read, clock::now(), delay);
+                        queue.push_back((hold, buffer[..read].to_vec()));
                     }
                 }
             }

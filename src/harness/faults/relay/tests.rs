@@ -144,6 +144,18 @@ fn a_distance_delays_both_directions_between_its_nodes_only() {
 }
 
 #[test]
+fn a_connection_carries_one_window_in_each_round_trip() {
+    let (relay, door) = relay();
+    let (round_trip, window_bytes) = (Duration::from_millis(20), std::num::NonZeroU32::new(1_000));
+    let link = Link::new(Delay { round_trip, window_bytes, ..Delay::default() });
+    relay.set_link(BROKER_1, BROKER_2, &Arc::new(link));
+    let mut fetcher = call(door, "broker-1-fetcher-0");
+    let started = std::time::Instant::now();
+    send(&mut fetcher, &[7; 10_000]);
+    assert!(started.elapsed() >= 9 * round_trip);
+}
+
+#[test]
 fn a_door_without_a_target_refuses_and_opens_again_on_its_port() {
     let (mut relay, door) = relay();
     call(door, "x");

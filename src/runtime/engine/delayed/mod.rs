@@ -20,11 +20,11 @@ use super::{
     Write,
 };
 use crate::kafka::types::{Engine, MonotonicTime};
-use crate::runtime::measure::delay::{self, Hold, Link};
+use crate::runtime::measure::delay::{self, Hold, Link, Window};
 
-/// The emulated TCP window: the most bytes that one connection may have held back before further
-/// ones count as unsent.
-const WINDOW_BYTES: usize = 8 << 20;
+/// The most outbound bytes that one connection may have held back before further ones count as
+/// unsent.
+const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
 
 /// Runs `app` like [`super::run_client`], with this process's emulated network delays.
 pub(crate) fn run_client<A: App>(
@@ -83,6 +83,9 @@ struct Path {
     /// Head and payload of each frame in `outbound`.
     pieces: VecDeque<Bytes>,
     inbound: VecDeque<(Hold, Event)>,
+    /// Limits the inbound frames. Only links between brokers have a limit, and a shard has one
+    /// connection on each of them.
+    window: Window,
 }
 
 #[derive(Clone, Copy)]
@@ -96,8 +99,8 @@ impl Network {
         let known = self.paths.iter().position(|path| Arc::ptr_eq(&path.link, &link));
         let path = known.unwrap_or(self.paths.len());
         if known.is_none() {
-            let (outbound, pieces, inbound) = Default::default();
-            self.paths.push(Path { link, outbound, pieces, inbound });
+            let (outbound, pieces, inbound, window) = Default::default();
+            self.paths.push(Path { link, outbound, pieces, inbound, window });
         }
         self.connections
             .insert(connection, Connection { path, outbound_bytes: 0, is_closed: false });
@@ -114,11 +117,11 @@ impl Network {
         };
         let Some(known) = self.connections.get(&connection) else { return Some(event) };
         let path = &mut self.paths[known.path];
-        let since = match event {
-            Event::Frame { received, .. } => received,
-            _ => io.now(),
+        let (since, bytes) = match &event {
+            Event::Frame { received, frame, .. } => (*received, frame.len()),
+            _ => (io.now(), 0),
         };
-        let hold = path.link.depart(since, Duration::ZERO);
+        let hold = path.link.depart_through(&mut path.window, bytes, since, Duration::ZERO);
         path.inbound.push_back((hold, event));
         None
     }
@@ -273,10 +276,18 @@ impl Io for DelayedIo<'_> {
         self.io.limit_send_buffer(connection, bytes)
     }
 
+    fn limit_receive_buffer(
+        &mut self,
+        connection: ConnectionId,
+        bytes: usize,
+    ) -> std::io::Result<()> {
+        self.io.limit_receive_buffer(connection, bytes)
+    }
+
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         let outbound =
             self.network.connections.get(&connection).map_or(0, |known| known.outbound_bytes);
-        outbound.saturating_sub(WINDOW_BYTES) + self.io.unsent_bytes(connection)
+        outbound.saturating_sub(IN_FLIGHT_BYTES_MAX) + self.io.unsent_bytes(connection)
     }
 
     fn close(&mut self, connection: ConnectionId) {

@@ -13,6 +13,7 @@ const DELAY: Delay = Delay {
     round_trip: Duration::from_millis(20),
     jitter: Duration::from_millis(4),
     setting: Setting::ZoneRtt,
+    window_bytes: None,
 };
 const FRAMES: u8 = 50;
 
@@ -60,7 +61,10 @@ impl App for Caller {
     }
 }
 
-fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller, EngineError>) {
+fn delays_both_directions(
+    delay: Delay,
+    run: fn(Caller, Limits, LoopOptions) -> Result<Caller, EngineError>,
+) -> Caller {
     let listener = TcpListener::bind("127.0.0.104:0").unwrap();
     let address = listener.local_addr().unwrap();
     let server = thread::spawn(move || {
@@ -72,7 +76,7 @@ fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller,
         }
         seen
     });
-    let installed = Installed::new(&[Route { address, delay: DELAY }]);
+    let installed = Installed::new(&[Route { address, delay }]);
     let caller = Caller { address, sent: MonotonicTime::ZERO, echoes: Vec::new() };
     let caller = run(caller, LIMITS, LoopOptions::default()).unwrap();
     // Each direction's timer may be set up to 0.1 ms early.
@@ -86,15 +90,26 @@ fn delays_both_directions(run: fn(Caller, Limits, LoopOptions) -> Result<Caller,
         installed.holds().round_trip((DELAY.setting, DELAY.round_trip), 2 * u64::from(FRAMES))
             >= Some(least)
     );
+    caller
 }
 
 #[test]
 fn uring_delays_both_directions_in_order_and_sends_the_last_frame() {
-    delays_both_directions(run_client);
+    delays_both_directions(DELAY, run_client);
+}
+
+#[test]
+fn responses_beyond_the_window_wait_for_further_round_trips() {
+    let delay = Delay { window_bytes: std::num::NonZeroU32::new(10), ..DELAY };
+    let echoes = delays_both_directions(delay, run_client).echoes;
+    let windows = echoes.iter().map(|(frame, _)| frame.len() as u32).sum::<u32>() / 10;
+    assert!(echoes.last().unwrap().1 >= DELAY.round_trip * (windows - 1));
 }
 
 #[cfg(feature = "glommio")]
 #[test]
 fn glommio_delays_both_directions_in_order_and_sends_the_last_frame() {
-    delays_both_directions(|app, limits, options| run(Engine::Glommio, app, limits, options));
+    delays_both_directions(DELAY, |app, limits, options| {
+        run(Engine::Glommio, app, limits, options)
+    });
 }

@@ -128,6 +128,10 @@ impl Connection {
         socket::set_send_buffer(self.socket.get().ok_or(io::ErrorKind::NotConnected)?, bytes)
     }
 
+    pub(super) fn limit_receive_buffer(&self, bytes: usize) -> io::Result<()> {
+        socket::set_receive_buffer(self.socket.get().ok_or(io::ErrorKind::NotConnected)?, bytes)
+    }
+
     pub(super) fn unsent_bytes(&self) -> usize {
         if self.is_deferred.get() { 0 } else { self.queue.borrow().bytes() }
     }

@@ -361,6 +361,13 @@ impl Io for Rc<Shard> {
             .map_or(Ok(()), |open| open.limit_send_buffer(bytes))
     }
 
+    fn limit_receive_buffer(&mut self, connection: ConnectionId, bytes: usize) -> io::Result<()> {
+        self.connections
+            .borrow()
+            .get(&connection)
+            .map_or(Ok(()), |open| open.limit_receive_buffer(bytes))
+    }
+
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         self.connections.borrow().get(&connection).map_or(0, |open| open.unsent_bytes())
     }

@@ -302,6 +302,15 @@ impl<B: Backend> Io for Reactor<B> {
             .map_or(Ok(()), |open| super::socket::set_send_buffer(&open.socket, bytes))
     }
 
+    fn limit_receive_buffer(
+        &mut self,
+        connection: ConnectionId,
+        bytes: usize,
+    ) -> std::io::Result<()> {
+        self.open_connection(connection)
+            .map_or(Ok(()), |open| super::socket::set_receive_buffer(&open.socket, bytes))
+    }
+
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
         match self.connections.get(slot_of(connection)) {
             Some(Some(open)) if open.id == connection && !open.is_deferred => open.queue.bytes(),

@@ -10,9 +10,11 @@
 
 mod holds;
 mod timer;
+mod window;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::num::NonZeroU32;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,6 +24,7 @@ use std::{fmt, io};
 use self::holds::Counters;
 pub(crate) use self::holds::Holds;
 pub(crate) use self::timer::Timer;
+pub(crate) use self::window::Window;
 use super::clock;
 use crate::kafka::types::MonotonicTime;
 
@@ -75,9 +78,12 @@ pub(crate) struct Delay {
     /// down.
     pub(crate) jitter: Duration,
     pub(crate) setting: Setting,
+    /// The most bytes that a connection carries in one round trip, if its socket buffer is fixed.
+    pub(crate) window_bytes: Option<NonZeroU32>,
 }
 
-/// The delay to one peer. Its text form is `ADDRESS,ROUND_TRIP_NS,JITTER_NS[/controller]`.
+/// The delay to one peer. Its text form is
+/// `ADDRESS,ROUND_TRIP_NS,JITTER_NS[,WINDOW_BYTES][/controller]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) address: SocketAddr,
@@ -93,9 +99,10 @@ impl Route {
 
 impl fmt::Display for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Delay { round_trip, jitter, setting } = self.delay;
+        let Delay { round_trip, jitter, setting, window_bytes } = self.delay;
         let [round_trip, jitter] = [round_trip, jitter].map(|time| time.as_nanos());
-        write!(f, "{},{round_trip},{jitter}{}", self.address, setting.suffix())
+        let window = window_bytes.map(|bytes| format!(",{bytes}")).unwrap_or_default();
+        write!(f, "{},{round_trip},{jitter}{window}{}", self.address, setting.suffix())
     }
 }
 
@@ -108,7 +115,12 @@ impl FromStr for Route {
         let route = || {
             let (address, times) = text.split_once(',')?;
             let (round_trip, jitter) = times.split_once(',')?;
-            let delay = Delay { round_trip: time(round_trip)?, jitter: time(jitter)?, setting };
+            let (jitter, window_bytes) = match jitter.split_once(',') {
+                Some((jitter, bytes)) => (jitter, Some(bytes.parse().ok()?)),
+                None => (jitter, None),
+            };
+            let (round_trip, jitter) = (time(round_trip)?, time(jitter)?);
+            let delay = Delay { round_trip, jitter, setting, window_bytes };
             Some(Route { address: address.parse().ok()?, delay })
         };
         route().ok_or("must be IP:PORT,ROUND_TRIP,JITTER, in nanoseconds up to 4294967295")
@@ -162,6 +174,18 @@ impl Link {
         let until = MonotonicTime(now.0 + length_ns - lead_ns);
         self.busy_until_ns.fetch_max(until.0, Relaxed);
         Hold { since: now, length_ns, until }
+    }
+
+    /// Like [`Link::depart`], for a frame of `bytes` that first waits for room in its connection's
+    /// `window`. That wait does not count towards the round trip that the link achieves.
+    pub(crate) fn depart_through(
+        &self,
+        window: &mut Window,
+        bytes: usize,
+        now: MonotonicTime,
+        extra: Duration,
+    ) -> Hold {
+        self.depart(window.admit(self.delay, now, bytes), extra)
     }
 
     /// Returns the random part of the delay at `now`, between 0 and the jitter.

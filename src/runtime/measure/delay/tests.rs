@@ -2,7 +2,7 @@ use super::*;
 
 fn micros(round_trip: u64, jitter: u64) -> Delay {
     let [round_trip, jitter] = [round_trip, jitter].map(Duration::from_micros);
-    Delay { round_trip, jitter, setting: Setting::ZoneRtt }
+    Delay { round_trip, jitter, ..Delay::default() }
 }
 
 /// Returns the achieved round trip in microseconds over 1,000 frames, whose timers each fire
@@ -62,7 +62,9 @@ fn a_route_survives_text_and_is_installed_until_dropped() {
     assert_eq!(far.to_string().parse(), Ok(far));
     let controller = route(3, Delay { setting: Setting::ControllerRtt, ..far.delay });
     assert_eq!(controller.to_string().parse(), Ok(controller));
-    for malformed in ["", "127.0.0.1:1,5", "host:1,5,0", "127.0.0.1:1,-5,0"] {
+    let fixed = route(4, Delay { window_bytes: NonZeroU32::new(1_000), ..far.delay });
+    assert_eq!(fixed.to_string().parse(), Ok(fixed));
+    for malformed in ["", "127.0.0.1:1,5,0,0", "127.0.0.1:1,5", "host:1,5,0", "127.0.0.1:1,-5,0"] {
         assert!(malformed.parse::<Route>().is_err(), "{malformed}");
     }
     let installed = Installed::new(&[far, near]);

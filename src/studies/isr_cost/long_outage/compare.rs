@@ -3,11 +3,17 @@
 use std::collections::BTreeMap;
 
 use super::incident::Incident;
+use super::load::Cause;
 use super::plan::{Gate, SHORT_ONLY_KEYS};
 use super::stored::{LongClient, LongOutage};
 use super::summary::{megabytes_per_s, seconds};
 use crate::analysis::report::document::Table;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
+use crate::config::setup::brokers::PROPERTIES_KEY;
+use crate::config::workload::Fetching;
+use crate::config::workload::fetching::{
+    FETCHERS_PROPERTY, RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY,
+};
 use crate::studies::isr_cost::headline::span;
 use crate::studies::isr_cost::plan::Plan;
 use crate::studies::shared::system::System;
@@ -18,13 +24,21 @@ impl LongOutage {
         let system = if self.system == System::Kafka { "kafka" } else { "ackmark" };
         let settings = [
             ("long_outage", format!("{}ms", self.outage_ms)),
-            ("rate_bytes_per_s", self.rate_bytes_per_s.to_string()),
+            (RATE, self.rate_bytes_per_s.to_string()),
             ("partitions", self.partitions.to_string()),
             ("record_bytes", self.record_bytes.to_string()),
             ("durability", self.durability.clone()),
             ("system", system.to_owned()),
         ];
-        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+        // The defaults are left out, so that the series of earlier releases continue.
+        let Fetching { fetchers, socket_buffer_bytes } = self.fetching.unwrap_or(Fetching::KAFKA);
+        let fetching = [
+            (fetchers != Fetching::KAFKA.fetchers).then(|| (FETCHERS, fetchers.to_string())),
+            (socket_buffer_bytes != Fetching::KAFKA.socket_buffer_bytes)
+                .then(|| (SOCKET_BUFFER, socket_buffer_bytes.map_or(-1, i64::from).to_string())),
+        ];
+        let all = settings.into_iter().chain(fetching.into_iter().flatten());
+        all.map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
     /// Returns the name and the milliseconds of each time that mostly follows from the outage's
@@ -57,6 +71,17 @@ impl LongOutage {
         settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
         settings.insert("replication_factor".to_owned(), plan.replication_factor.to_string());
         settings.insert("min_isr".to_owned(), plan.min_isr.to_string());
+        // What follows from Kafka's properties is no further setting.
+        let properties = plan.settings.get(PROPERTIES_KEY).map_or("", String::as_str);
+        for (property, key) in [
+            (FETCHERS_PROPERTY, FETCHERS),
+            (RECEIVE_BUFFER_PROPERTY, SOCKET_BUFFER),
+            (SEND_BUFFER_PROPERTY, SOCKET_BUFFER),
+        ] {
+            if self.system == System::Kafka && properties.contains(property) {
+                settings.remove(key);
+            }
+        }
 
         let time = |name: String, ms: f64, is_judged: bool| SingleValue {
             name,
@@ -82,11 +107,22 @@ impl LongOutage {
         values.extend(self.times_ms().into_iter().map(|(name, ms)| time(name, ms, false)));
         // A history compares ratios, so it can hold only positive values.
         values.retain(|value| value.value > 0.0);
-        let name = match self.incident {
+        let mut name = match self.incident {
             Incident::Freeze => "long outage".to_owned(),
             other => format!("long outage ({})", other.name()),
         };
-        SingleValues { name, settings, values }
+        match self.lowered {
+            // A shorter backlog understates the copying rate, although the machine is no slower.
+            Some(lowered) if lowered.cause == Cause::Room => {
+                name = format!("{name} at {}", self.rate());
+            }
+            // Otherwise the series continues, so that a slower cluster cannot escape the gate.
+            Some(lowered) => {
+                settings.insert(RATE.to_owned(), lowered.from_bytes_per_s.to_string());
+            }
+            None => {}
+        }
+        SingleValues { name, settings, values, has_kafka_limits: self.fetching.is_some() }
     }
 
     /// Returns each value's name and text.
@@ -103,6 +139,9 @@ impl LongOutage {
     }
 }
 
+const RATE: &str = "rate_bytes_per_s";
+const FETCHERS: &str = "fetchers";
+const SOCKET_BUFFER: &str = "socket_buffer_bytes";
 const COPYING_RATE: &str = "copying rate";
 /// Histories hold the shortest wait, which is one commit. The longest is one commit or two by chance.
 const CONTROLLER_WAIT: &str = "controller wait when followers rejoin";

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::incident::Incident;
 use super::plan::LongPlan;
+use super::socket_buffer::Connections;
 use super::stored::{Extremes, GateCost, LongClient, LongOutage};
+use crate::analysis::results::clocks::Link;
 use crate::analysis::results::outages::long::LongOutageDetails;
 use crate::analysis::results::outages::{HoldUp, Outage};
 use crate::analysis::results::schema::{Repeat, RunResult};
@@ -24,11 +26,20 @@ const STARTING_S: u64 = 2;
 /// The shortest time that catching up can be seen to take, because the ISRs are polled.
 const CATCH_UP_NS_MIN: u64 = 50_000_000;
 
+/// The fraction of the socket buffers' limit from which a load that was not sustained counts as too
+/// much for them. A real connection can carry a little less than the limit.
+const OVERLOAD_FRACTION: f64 = 0.85;
+
 /// Why a run of the long outage gave no values.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Unusable {
     /// The machine paused for a time that is long compared with the cost. Another run may succeed.
     MachinePaused,
+    /// The readers were behind before the incident.
+    NotSustained {
+        read_bytes_per_s: f64,
+        reason: String,
+    },
     Other(String),
 }
 
@@ -38,7 +49,7 @@ impl Unusable {
             Unusable::MachinePaused => {
                 "the machine paused for over a tenth of the time below min ISR"
             }
-            Unusable::Other(reason) => reason,
+            Unusable::NotSustained { reason, .. } | Unusable::Other(reason) => reason,
         }
     }
 }
@@ -49,6 +60,7 @@ pub(crate) struct Event<'a> {
     pub(super) outage: &'a Outage,
     pub(super) details: &'a LongOutageDetails,
     repeat: &'a Repeat,
+    links: &'a [Link],
 }
 
 impl<'a> Event<'a> {
@@ -56,7 +68,8 @@ impl<'a> Event<'a> {
     pub(super) fn find(result: &'a RunResult) -> Option<Event<'a>> {
         let cell = result.cells.first()?;
         let outage = cell.steady_state.as_ref()?.windows.first()?.outages.first()?;
-        Some(Event { outage, details: outage.long.as_deref()?, repeat: cell.repeats.first()? })
+        let (details, repeat) = (outage.long.as_deref()?, cell.repeats.first()?);
+        Some(Event { outage, details, repeat, links: &cell.links })
     }
 
     /// Returns the outage in `result`, or says why it cannot be used.
@@ -71,7 +84,7 @@ impl<'a> Event<'a> {
             Some(reason) => return Err(other(reason)),
             None => {}
         }
-        let event = Event::find(result).ok_or_else(|| other(&not_sustained(plan, repeat)))?;
+        let event = Event::find(result).ok_or_else(|| not_sustained(plan, repeat))?;
         if event.outage.machine_paused {
             return Err(Unusable::MachinePaused);
         }
@@ -161,7 +174,7 @@ pub(in crate::studies::isr_cost) fn copying_doubt(result: &RunResult) -> Option<
 
 /// Says that the load was not sustained before the outage, and names a rate that leaves the
 /// followers as much again for catching up.
-fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
+fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> Unusable {
     let wanted = plan.load.bytes_per_s;
     let read_bytes = repeat.counts.consumed_records as f64 * f64::from(plan.load.record_bytes);
     let sustained = (read_bytes / repeat.measured_s.max(1e-3)).min(wanted);
@@ -170,12 +183,13 @@ fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
         System::Kafka => ", while Kafka's JVMs had only just started",
         _ => "",
     };
-    format!(
+    let reason = format!(
         "only {} MB/s of {} MB/s reached the readers before the outage{cold_start}{}",
         megabytes(sustained),
         wanted / 1e6,
         rate_advice(plan, advised)
-    )
+    );
+    Unusable::NotSustained { read_bytes_per_s: sustained, reason }
 }
 
 /// Advises a rate of about `bytes_per_s`, in a clause that follows a reason. The text is empty if
@@ -190,8 +204,68 @@ pub(crate) fn rate_advice(plan: &LongPlan, bytes_per_s: f64) -> String {
 }
 
 /// Returns `bytes` in MB, rounded down to two significant digits.
-fn megabytes(bytes: f64) -> f64 {
+pub(super) fn megabytes(bytes: f64) -> f64 {
     f64::from(two_digits(bytes / 1e3)) / 1e3
+}
+
+/// Returns the followers' connections in a run of `plan` that measured `links` between its hosts.
+fn connections(plan: &LongPlan, links: &[Link]) -> Connections {
+    let between_brokers = links.iter().filter(|link| link.from_broker.is_some());
+    let real = between_brokers.map(|link| Duration::from_nanos(link.round_trip_ns)).max();
+    let emulated = plan.connections();
+    Connections { round_trip: real.unwrap_or(emulated.round_trip), ..emulated }
+}
+
+/// Returns the settings of a run of `plan` with `workload` and `links`, without any measurement.
+fn unmeasured(plan: &LongPlan, workload: &Workload, links: &[Link]) -> LongOutage {
+    let (load, round_trip) = (plan.load, connections(plan, links).round_trip);
+    let whole_ms = |time: Duration| time.as_millis() as u64;
+    LongOutage {
+        incident: plan.incident,
+        outage_ms: whole_ms(load.outage),
+        followers: plan.faulty_brokers(),
+        rate_bytes_per_s: load.bytes_per_s,
+        lowered: load.lowered,
+        partitions: load.partitions,
+        record_bytes: load.record_bytes,
+        durability: plan.mode.name().to_owned(),
+        system: load.system,
+        fetching: Some(load.fetching),
+        round_trip_ms: (!round_trip.is_zero()).then(|| ms(round_trip.as_nanos() as u64)),
+        session_timeout_ms: whole_ms(workload.cluster.session_timeout),
+        lag_limit_ms: whole_ms(workload.cluster.replica_lag_time_max),
+        request_timeout_ms: whole_ms(workload.load.request_timeout),
+        controller_linger_ms: Some(whole_ms(workload.cluster.metadata_append_linger)),
+        below_min_isr: false,
+        overloaded: false,
+        downtime_ms: None,
+        detection_ms: None,
+        catch_up_ms: None,
+        copy_bytes_per_s: None,
+        controller_wait_ms: None,
+        gate_costs: Vec::new(),
+        recovered_without: false,
+        separate_producer_ms: None,
+        healthy_acks_1_ms: None,
+        healthy_acks_all_ms: None,
+    }
+}
+
+/// Returns the findings of a `result` in which only `read_bytes_per_s` of the load reached the
+/// readers before the incident, if the followers' socket buffers explain that.
+pub(crate) fn of_overload(
+    plan: &LongPlan,
+    workload: &Workload,
+    result: &RunResult,
+    read_bytes_per_s: f64,
+) -> Option<LongOutage> {
+    let links = &result.cells.first()?.links;
+    let limit = connections(plan, links).healthy_limit()?;
+    (plan.load.bytes_per_s >= OVERLOAD_FRACTION * limit).then(|| LongOutage {
+        overloaded: true,
+        copy_bytes_per_s: Some(read_bytes_per_s.round()),
+        ..unmeasured(plan, workload, links)
+    })
 }
 
 /// Returns the findings from the outages `with` and `without` the min-ISR gate. `without` is
@@ -221,25 +295,12 @@ pub(crate) fn of(
         load.system != System::Kafka || !below_min_isr || client.accepts_stand_in()
     };
     let extremes = |(shortest, longest)| Extremes { shortest: ms(shortest), longest: ms(longest) };
-    let whole_ms = |time: Duration| time.as_millis() as u64;
     let copy_speed = with.copy_speed(incident, load.bytes_per_s / f64::from(load.record_bytes));
     // A slow disk has written an unknown part of its backlog by the end of the outage.
     let shows_copying = incident != Incident::SlowDisk && (below_min_isr || with.has_recovered());
     LongOutage {
-        incident,
         below_min_isr,
         downtime_ms: with.details.downtime_ns.map(ms),
-        controller_linger_ms: Some(whole_ms(workload.cluster.metadata_append_linger)),
-        outage_ms: whole_ms(load.outage),
-        followers: plan.faulty_brokers(),
-        rate_bytes_per_s: load.bytes_per_s,
-        partitions: load.partitions,
-        record_bytes: load.record_bytes,
-        durability: plan.mode.name().to_owned(),
-        system: load.system,
-        session_timeout_ms: whole_ms(workload.cluster.session_timeout),
-        lag_limit_ms: whole_ms(workload.cluster.replica_lag_time_max),
-        request_timeout_ms: whole_ms(workload.load.request_timeout),
         detection_ms: without.details.detection_ns.map(ms),
         catch_up_ms: with.has_recovered().then(|| ms(with.catch_up_ns(incident))),
         copy_bytes_per_s: shows_copying.then(|| (copy_speed * load.bytes_per_s).round()),
@@ -249,5 +310,6 @@ pub(crate) fn of(
         separate_producer_ms: with.details.separate_writes.as_ref().map(|held| ms(held.worst_ns)),
         healthy_acks_1_ms: with.healthy_acks_1_ms(),
         healthy_acks_all_ms: with.details.healthy_writes_ns.map(ms),
+        ..unmeasured(plan, workload, with.links)
     }
 }

@@ -4,21 +4,27 @@
 use super::incident::Incident;
 use super::stored::{GateCost, LongClient, LongOutage};
 use super::summary::{megabytes_per_s, seconds, set_seconds};
+use crate::analysis::report::words::listed;
 use crate::studies::isr_cost::headline::span;
 use crate::studies::isr_cost::plan::Plan;
 
 /// Returns the sentences on what the gate costs in `incidents`, beginning with those in which it
 /// closed. The first sentence names the outage and the load.
 pub(in crate::studies::isr_cost) fn of(incidents: &[LongOutage], plan: &Plan) -> String {
+    let replicas = plan.replication_factor;
+    let (overloaded, measured): (Vec<&LongOutage>, Vec<&LongOutage>) =
+        incidents.iter().partition(|long| long.overloaded);
     let (gated, spared): (Vec<&LongOutage>, Vec<&LongOutage>) =
-        incidents.iter().partition(|long| long.below_min_isr);
-    let mut sentences = Vec::new();
+        measured.iter().partition(|long| long.below_min_isr);
+    let mut sentences: Vec<String> = on_overload(&overloaded, replicas).into_iter().collect();
     for (index, long) in gated.iter().enumerate() {
         let (reads, is_first) = (long.cost(LongClient::Acks1Reads), index == 0);
         sentences.extend(reads.map(|reads| long.on_reads(reads, is_first)));
         let others = long.cost(LongClient::OtherPartitions).filter(|_| is_first);
         sentences.extend(others.map(|others| on_other_partitions(others, reads)));
-        sentences.extend((is_first || long.catch_up_ms.is_none()).then(|| long.on_catching_up()));
+        sentences.extend(
+            (is_first || long.catch_up_ms.is_none()).then(|| long.on_catching_up(replicas)),
+        );
     }
     if !spared.is_empty() {
         let (when, gate) = opening(&spared, gated.is_empty());
@@ -27,10 +33,31 @@ pub(in crate::studies::isr_cost) fn of(incidents: &[LongOutage], plan: &Plan) ->
             what_would_close_the_gate(&spared, plan)
         ));
         let behind = spared.iter().filter(|long| long.catch_up_ms.is_none());
-        sentences.extend(behind.map(|long| long.on_catching_up()));
+        sentences.extend(behind.map(|long| long.on_catching_up(replicas)));
     }
-    sentences.push("Kafka has had the gate since 3.7.".to_owned());
+    if overloaded.is_empty() {
+        sentences.extend(incidents.iter().find_map(|long| long.on_buffers(replicas)));
+    }
+    sentences.extend(measured.first().map(|_| "Kafka has had the gate since 3.7.".to_owned()));
     sentences.join(" ")
+}
+
+/// Says that the followers could not keep up with the load of the `overloaded` incidents, and why.
+fn on_overload(overloaded: &[&LongOutage], replicas: u32) -> Option<String> {
+    let first = overloaded.first()?;
+    let nouns: Vec<&str> = overloaded.iter().map(|long| long.incident.noun()).collect();
+    let leaders = match first.incident {
+        Incident::Freeze => "that one broker leads".to_owned(),
+        _ => format!("that {replicas} brokers lead"),
+    };
+    let sentence = format!(
+        "The followers never catch up at this load: of the {} {leaders}, they copy only {} even \
+         without an incident, so the {} could not be timed.",
+        first.rate(),
+        megabytes_per_s(first.copy_bytes_per_s?),
+        listed(&nouns),
+    );
+    Some([sentence].into_iter().chain(first.on_buffers(replicas)).collect::<Vec<_>>().join(" "))
 }
 
 /// Returns a clause such as `When one broker restarts or crashes`, and the name of the gate. The
@@ -95,7 +122,7 @@ impl LongOutage {
         }
     }
 
-    fn on_catching_up(&self) -> String {
+    fn on_catching_up(&self, replicas: u32) -> String {
         let subject = match self.followers {
             1 => "The follower then needs",
             _ => "The followers then need",
@@ -110,9 +137,12 @@ impl LongOutage {
                 "Catching up at {rate} would then take about {}, but the load ended before that.",
                 seconds(per_s * self.outage_ms as f64)
             ),
-            (None, Some(rate), None) => format!(
-                "The followers never catch up, because they copy only {rate}, which is no more \
-                 than the load."
+            (None, Some(rate), None) => {
+                format!("The followers never catch up at this load, because they copy only {rate}.")
+            }
+            (None, None, _) if self.exceeds_buffers(replicas) => format!(
+                "After the {}, the broker never catches up at this load.",
+                self.incident.noun()
             ),
             (None, None, _) => format!(
                 "After the {}, the broker had not caught up when the load ended.",

@@ -8,12 +8,14 @@ use std::time::Duration;
 use toml::{Table, Value};
 
 use super::incident::Incident;
+use super::load::{Adjustable, Lowered};
+use super::socket_buffer::Connections;
 use crate::config::ConfigError;
 use crate::config::setup::producers::JAVA_LINGER;
 use crate::config::units::{show_duration, show_size};
-use crate::config::workload::{Cluster, Workload};
+use crate::config::workload::{Cluster, Fetching, Site, Workload};
 use crate::harness::runner::session::Method;
-use crate::kafka::types::DurabilityMode;
+use crate::kafka::types::{BrokerId, DurabilityMode};
 use crate::studies::isr_cost::plan::{
     Choices, IN_FLIGHT, KAFKA_CONTROLLER, LAG_LIMIT_KEY, LINGER_KEY, workload_tables,
 };
@@ -39,6 +41,9 @@ const SLOW_DISK_FRACTION: f64 = 0.2;
 /// its JVMs have compiled the request path.
 const LEAD: Duration = Duration::from_secs(5);
 const KAFKA_LEAD: Duration = Duration::from_secs(15);
+/// The lead of a load that exceeds the followers' socket buffers. The run ends with it, so it must be
+/// long enough to measure the copying rate, although a response of 10 MiB takes over a second.
+const OVERLOAD_LEAD: Duration = Duration::from_secs(20);
 /// The lead is one second longer for this many partitions, whose files the first appends create.
 const PARTITIONS_PER_LEAD_S: u32 = 200;
 /// The smallest segment that the plan chooses, which holds the largest batch of any record size.
@@ -58,6 +63,9 @@ pub(crate) struct LongChoices {
     pub(crate) partitions: u32,
     pub(crate) record_bytes: u32,
     pub(crate) system: System,
+    pub(crate) fetching: Fetching,
+    pub(crate) adjustable: Adjustable,
+    pub(crate) lowered: Option<Lowered>,
 }
 
 /// Whether a run of the long outage has the min-ISR gate.
@@ -103,6 +111,8 @@ pub(crate) struct LongPlan {
     pub(super) min_isr: u32,
     is_null_test: bool,
     threads: Threads,
+    /// The longest emulated round trip between two brokers.
+    round_trip: Duration,
     /// The keys of `[cluster]` and `[load]` that the flags set.
     settings: BTreeMap<String, String>,
 }
@@ -133,7 +143,7 @@ impl LongPlan {
                 show_duration(least)
             ));
         }
-        Ok(LongPlan {
+        let plan = LongPlan {
             incident,
             load,
             mode: choices.modes.first().copied().unwrap_or(DurabilityMode::Fsync),
@@ -141,8 +151,29 @@ impl LongPlan {
             min_isr: choices.min_isr,
             is_null_test: choices.is_null_test,
             threads,
+            round_trip: Duration::ZERO,
             settings,
-        })
+        };
+        // An invalid setting is reported when the workload of a run is built.
+        let workload = plan.workload(Gate::With, LEAD);
+        let round_trip = workload.as_ref().map_or(Duration::ZERO, longest_round_trip);
+        Ok(LongPlan { round_trip, ..plan })
+    }
+
+    /// Returns the followers' connections over the emulated distance.
+    pub(crate) fn connections(&self) -> Connections {
+        Connections {
+            fetching: self.load.fetching,
+            round_trip: self.round_trip,
+            incident: self.incident,
+            replicas: self.replication_factor,
+            partitions: self.load.partitions,
+        }
+    }
+
+    /// Returns whether the followers are expected to fall behind even before the incident.
+    pub(crate) fn expects_overload(&self) -> bool {
+        self.connections().healthy_limit().is_some_and(|limit| self.load.bytes_per_s > limit)
     }
 
     /// Returns how many brokers the incident affects. A freeze takes the ISR below min ISR.
@@ -171,7 +202,11 @@ impl LongPlan {
     }
 
     fn lead(&self) -> Duration {
-        let lead = if self.load.system == System::Kafka { KAFKA_LEAD } else { LEAD };
+        let lead = match self.load.system {
+            _ if self.expects_overload() => OVERLOAD_LEAD,
+            System::Kafka => KAFKA_LEAD,
+            _ => LEAD,
+        };
         lead + Duration::from_secs((self.load.partitions / PARTITIONS_PER_LEAD_S).into())
     }
 
@@ -212,21 +247,25 @@ impl LongPlan {
         document.insert("election".to_owned(), toml::toml! { compat = "kafka-4.2" }.into());
         let faults = vec![self.fault(); self.faulty_brokers() as usize];
         document.insert("fault".to_owned(), faults.into());
-        Workload::from_text(Path::new("isr-cost"), &document.to_string())
+        let mut workload = Workload::from_text(Path::new("isr-cost"), &document.to_string())?;
+        workload.cluster.fetching = Some(self.load.fetching);
+        Ok(workload)
     }
 
     /// Returns the keys of `[cluster]` and `[load]` before the user's settings. The timeouts keep
     /// their defaults, which are Kafka's.
     fn default_keys(&self) -> BTreeMap<&str, String> {
         let LongChoices { partitions, record_bytes, system, .. } = self.load;
-        let is_usual = system != System::Kafka && self.replication_factor <= REPLICAS;
+        // Each shard of ackmark's brokers has one fetcher for each leader.
+        let shards = if system == System::Kafka { 1 } else { self.load.fetching.fetchers };
         // The survey's plan divides the cores among three brokers.
-        let shards =
-            u32::from(self.threads.shards) * REPLICAS / self.replication_factor.max(REPLICAS);
+        let is_usual = system != System::Kafka
+            && self.replication_factor <= REPLICAS
+            && shards <= u32::from(self.threads.shards);
         let mut keys = BTreeMap::from([
             ("brokers", self.replication_factor.to_string()),
             ("replication_factor", self.replication_factor.to_string()),
-            ("shards", shards.max(1).to_string()),
+            ("shards", shards.to_string()),
             ("pin", (self.threads.are_pinned && is_usual).to_string()),
             ("segment_bytes", show_size(self.segment_bytes())),
             ("threads", u32::from(self.threads.producers).min(partitions).to_string()),
@@ -280,6 +319,14 @@ impl LongPlan {
         let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
         Value::Table(fields.collect::<Table>())
     }
+}
+
+/// Returns the longest round trip that `workload` emulates between two brokers.
+fn longest_round_trip(workload: &Workload) -> Duration {
+    let (cluster, zone_rtt) = (&workload.cluster, workload.cells()[0].cluster.zone_rtt);
+    let brokers = (1..).map(BrokerId).map(Site::Broker).take(cluster.brokers);
+    let from_first = |other| cluster.round_trip(Site::Broker(BrokerId(1)), other, zone_rtt);
+    brokers.skip(1).map(from_first).max().unwrap_or_default()
 }
 
 /// Returns the shortest outage, in whole seconds, that outlasts the latest detection of `incident`

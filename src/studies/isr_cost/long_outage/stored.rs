@@ -4,7 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::incident::Incident;
+use super::load::Lowered;
 use crate::analysis::results::rule_costs::Client;
+use crate::config::workload::Fetching;
 use crate::studies::shared::system::System;
 
 /// What the min-ISR gate costs when brokers fail for many seconds under load.
@@ -17,6 +19,11 @@ pub(crate) struct LongOutage {
     /// values both with and without it.
     #[serde(default = "always")]
     pub(in crate::studies::isr_cost) below_min_isr: bool,
+    /// Whether the load exceeded what the followers can copy through their socket buffers, so that
+    /// they fell behind even in a healthy cluster. The run then ended before the incident, and
+    /// measured only `copy_bytes_per_s`.
+    #[serde(default)]
+    pub(in crate::studies::isr_cost) overloaded: bool,
     /// The planned length of the outage, in milliseconds.
     pub(super) outage_ms: u64,
     /// The milliseconds from the signal until a restarted broker was unfenced, with the gate. Null
@@ -27,6 +34,9 @@ pub(crate) struct LongOutage {
     pub(super) followers: u32,
     /// The `acks=1` load, counting each record's value once.
     pub(super) rate_bytes_per_s: f64,
+    /// Why that load was lower than the default. Null if it was not, or if the user set it.
+    #[serde(default)]
+    pub(super) lowered: Option<Lowered>,
     /// The partitions of that load. One broker led all of them in a freeze. In the other incidents,
     /// their leaders were spread over all brokers.
     pub(super) partitions: u32,
@@ -36,6 +46,14 @@ pub(crate) struct LongOutage {
     pub(super) durability: String,
     /// The brokers that were measured. On Kafka, min ISR 1 stands in for the absence of the gate.
     pub(super) system: System,
+    /// How the followers fetched. Null in the results of earlier releases, which did not impose
+    /// Kafka's limits.
+    #[serde(default)]
+    pub(super) fetching: Option<Fetching>,
+    /// The longest round trip between two brokers, in milliseconds. Null if they ran on one machine
+    /// without an emulated distance, and in the results of earlier releases.
+    #[serde(default)]
+    pub(super) round_trip_ms: Option<f64>,
     /// The brokers' `broker.session.timeout.ms`.
     pub(super) session_timeout_ms: u64,
     /// The brokers' `replica.lag.time.max.ms`.

@@ -5,6 +5,8 @@ use super::plan::Gate;
 use super::stored::{GateCost, LongClient, LongOutage};
 use crate::analysis::report::document::Table;
 use crate::analysis::report::rule_costs::milliseconds;
+use crate::config::units::show_size;
+use crate::config::workload::Fetching;
 use crate::studies::shared::questions::{counted, mode_label};
 use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System;
@@ -80,7 +82,7 @@ impl LongOutage {
             Some(per_s) => {
                 format!("Each second of outage adds {} of catching up.", seconds(1e3 * per_s))
             }
-            None => "Try a lower --rate.".to_owned(),
+            None => "Try more --fetchers or a lower --rate.".to_owned(),
         };
         // Followers with a slow disk keep copying, so their waits do not follow the outage.
         (self.incident != Incident::SlowDisk).then(|| {
@@ -134,14 +136,24 @@ impl LongOutage {
             System::Kafka => ("Kafka broker", ""),
             _ => ("ackmark broker", " under Kafka 4's rules"),
         };
+        let fetching = self.fetching.filter(|fetching| *fetching != Fetching::KAFKA);
+        let fetching = fetching.map(|Fetching { fetchers, socket_buffer_bytes }| {
+            let size = socket_buffer_bytes.map(|bytes| show_size(bytes.into()));
+            format!(
+                " A follower had {} with a socket buffer of {}.",
+                counted(fetchers as usize, "fetcher"),
+                size.as_deref().unwrap_or("the kernel's choice")
+            )
+        });
         format!(
             "The incidents had {}, min ISR {min_isr}, {} and {}{rules}. The session timeout was {}, \
-             and the lag limit {}.",
+             and the lag limit {}.{}",
             counted(replicas as usize, brokers),
             counted(self.partitions as usize, "partition"),
             mode_label(&self.durability),
             set_seconds(self.session_timeout_ms),
             set_seconds(self.lag_limit_ms),
+            fetching.unwrap_or_default(),
         )
     }
 }
@@ -155,7 +167,7 @@ pub(in crate::studies::isr_cost) fn overview(incidents: &[LongOutage]) -> Table 
         .group("acks=all writes", &["same topic", "other topic"])
         .group("controller", &["ms"]);
     let clients = LongClient::ALL.into_iter().filter(|client| *client != LongClient::AcksAllReads);
-    for long in incidents {
+    for long in incidents.iter().filter(|long| !long.overloaded) {
         let waits = clients.clone().map(|client| {
             let cost = long.cost(client)?;
             let with = long.shown(client, Gate::With, cost.with_ms);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::findings::{self, Event, Unusable};
 use super::headline;
 use super::incident::Incident;
+use super::load::{Adjustable, Cause};
 use super::plan::{Gate, LongChoices, LongPlan, Threads};
 use super::stored::{LongClient, LongOutage};
 use crate::analysis::results::folder;
@@ -12,7 +13,7 @@ use crate::analysis::results::outages::long::LongOutageDetails;
 use crate::analysis::results::outages::{HoldUp, Outage, TWO_FOLLOWERS};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
-use crate::config::workload::{FaultKind, Role, Target};
+use crate::config::workload::{FaultKind, Fetching, Role, Target};
 use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::kafka::types::{BrokerId, HwmGate};
 use crate::studies::isr_cost::cautions;
@@ -26,7 +27,16 @@ const RECORDS_PER_S: f64 = 50_000.0;
 
 fn load(outage_s: u64, system: System) -> LongChoices {
     let outage = Duration::from_secs(outage_s);
-    LongChoices { outage, bytes_per_s: 50e6, partitions: 24, record_bytes: 1_000, system }
+    LongChoices {
+        outage,
+        bytes_per_s: 50e6,
+        partitions: 24,
+        record_bytes: 1_000,
+        system,
+        fetching: Fetching::KAFKA,
+        adjustable: Adjustable::Nothing,
+        lowered: None,
+    }
 }
 
 fn plan(outage_s: u64, system: System) -> LongPlan {
@@ -200,7 +210,7 @@ fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
         [9, 30]
     );
     assert_eq!((cluster.retention_bytes, with.load.linger.as_millis()), (None, 2));
-    assert_eq!((with.faults.len(), with.cells()[0].cluster.shards), (3, 2));
+    assert_eq!((with.faults.len(), with.cells()[0].cluster.shards), (3, 1));
     assert_eq!(without.cells()[0].hwm_gate, HwmGate::Legacy);
     (without.name, without.matrix.hwm_gates) = (with.name.clone(), with.matrix.hwm_gates.clone());
     assert_eq!(with, without);
@@ -269,7 +279,7 @@ fn kafka_has_no_controller_wait_and_no_client_for_which_min_isr_1_is_no_stand_in
 #[test]
 fn followers_that_did_not_catch_up_get_their_copying_rate_from_the_records_read() {
     for (speed, phrase) in [
-        (0.9, "The followers never catch up, because they copy only 45 MB/s"),
+        (0.9, "The followers never catch up at this load, because they copy only 45 MB/s"),
         (1.1, "Catching up at 55 MB/s would then take about 200 s"),
     ] {
         let (found, _) = simulated(Incident::Freeze, 20, speed, System::Ackmark);
@@ -319,4 +329,78 @@ fn a_run_without_a_usable_outage_gives_its_reason() {
     });
     assert!(overloaded.reason().starts_with("only 25 MB/s of 50 MB/s reached the readers"));
     assert!(overloaded.reason().ends_with("try --rate 12MB/s"));
+}
+
+/// Returns the plan of `incident` at `megabytes_per_s`, over a round trip of 10 ms.
+fn distant(incident: Incident, megabytes_per_s: f64) -> LongPlan {
+    let load = LongChoices { bytes_per_s: 1e6 * megabytes_per_s, ..load(20, System::Ackmark) };
+    LongPlan::new(incident, &choices(3, 2, &[("zone_rtt", "10ms")]), load, THREADS).unwrap()
+}
+
+#[test]
+fn a_follower_has_one_fetcher_on_any_machine_unless_the_user_asks_for_more() {
+    let cluster = |fetchers| {
+        let mut plan = plan(20, System::Ackmark);
+        plan.load.fetching.fetchers = fetchers;
+        let cluster = plan.workload(Gate::With, Duration::from_secs(10)).unwrap().cluster;
+        assert_eq!(cluster.fetching, Some(plan.load.fetching));
+        (cluster.shards, cluster.pin)
+    };
+    assert_eq!([1, 4, 5].map(cluster), [(1, true), (4, true), (5, false)]);
+}
+
+#[test]
+fn a_load_beyond_the_socket_buffers_is_an_answer_with_a_remedy_and_a_slow_machine_is_not() {
+    let overload = |plan: &LongPlan| {
+        let workload = plan.workload(Gate::With, Duration::from_secs(10)).unwrap();
+        findings::of_overload(plan, &workload, &result(plan, Gate::With, 1.0), 7.8e6)
+    };
+    let text = sentences(&[overload(&distant(Incident::Freeze, 12.0)).unwrap()], 3, 2);
+    assert!(
+        text.starts_with("The followers never catch up at this load: of the 12 MB/s"),
+        "{text}"
+    );
+    for phrase in ["only 7.8 MB/s", "at most 7.9 MB/s", "--socket-buffer 256KiB", "--fetchers 4"] {
+        assert!(text.contains(phrase), "{text}");
+    }
+    assert!(overload(&distant(Incident::Freeze, 6.0)).is_none());
+    assert!(overload(&plan(20, System::Ackmark)).is_none());
+    // Three leaders have a connection each.
+    let is_overload = |rate| overload(&distant(Incident::Restart, rate)).is_some();
+    assert_eq!([12.0, 25.0].map(is_overload), [false, true]);
+}
+
+#[test]
+fn the_socket_buffers_are_named_only_if_they_limited_the_copying() {
+    let is_named = |speed| {
+        let (found, _) = measured(&distant(Incident::Freeze, 2.0), speed);
+        sentences(&[found], 3, 2).contains("--socket-buffer")
+    };
+    assert_eq!([4.0, 2.0].map(is_named), [true, false]);
+}
+
+#[test]
+fn only_the_user_s_flags_and_a_lack_of_room_start_a_new_series() {
+    let cluster = Plan::of_cluster(&choices(3, 2, &[])).unwrap();
+    let series = |long: &LongOutage| {
+        let values = long.single_values(&cluster);
+        (values.name, values.settings)
+    };
+    let with_load = |load: LongChoices| {
+        let mut plan = plan(20, System::Ackmark);
+        plan.load = load;
+        measured(&plan, 3.0).0
+    };
+    let usual = LongChoices { adjustable: Adjustable::Rate, ..load(20, System::Ackmark) };
+    let earlier = LongOutage { fetching: None, ..with_load(usual) };
+    let is_marked = |long: &LongOutage| long.single_values(&cluster).has_kafka_limits;
+    assert_eq!([&earlier, &with_load(usual)].map(is_marked), [false, true]);
+    assert_eq!(series(&with_load(usual)), series(&earlier));
+
+    let lowered = |cause| series(&with_load(usual.lower_rates(cause).next().unwrap()));
+    assert_eq!(lowered(Cause::SocketBuffer), series(&earlier));
+    assert_eq!(lowered(Cause::Speed), series(&earlier));
+    assert_eq!(lowered(Cause::Room).0, "long outage at 25 MB/s");
+    let fetching = Fetching { fetchers: 2, ..Fetching::KAFKA };
+    assert_ne!(series(&with_load(LongChoices { fetching, ..usual })), series(&earlier));
 }

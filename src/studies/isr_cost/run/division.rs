@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::long_outage::LongWork;
 use super::schedule::{FIXED_S, Schedule};
-use super::{Job, Measurement};
+use super::{Job, Measurement, lowering};
 use crate::analysis::report::words::listed;
 use crate::config::units::show_duration;
 use crate::studies::isr_cost::long_outage::incident::Incident;
@@ -29,7 +29,7 @@ pub(super) struct Division {
     pub(super) long: Vec<LongWork>,
     /// The seconds after the start at which measuring ends, and the write cap in bytes.
     pub(super) allowed: Cost,
-    /// Sentences on what was left out.
+    /// Sentences on what was left out or lowered.
     pub(super) notes: Vec<String>,
 }
 
@@ -61,11 +61,12 @@ pub(super) fn refusal(what: &str, reason: &str) -> SurveyError {
 /// if the user named one of those, or if nothing is left to measure.
 fn fitting(
     job: &Job,
-    planned: Vec<Planned>,
+    mut planned: Vec<Planned>,
     spent: Cost,
     total: Cost,
     free_bytes: u64,
 ) -> Result<(Vec<LongWork>, Vec<String>)> {
+    let mut notes = lowering::fit(&mut planned, total.less(spent), free_bytes)?;
     let are_named = !job.incidents.is_empty();
     let all = LongWork::total(planned.iter().flat_map(|(_, work)| work));
     let (mut works, mut missing) = (Vec::new(), Vec::new());
@@ -90,7 +91,8 @@ fn fitting(
             Err(refusal("long outage", reason))
         }
         _ => {
-            let notes = left_out(&missing, works.is_empty());
+            notes.retain(|_| !works.is_empty());
+            notes.extend(left_out(&missing, works.is_empty()));
             Ok((works, notes))
         }
     }

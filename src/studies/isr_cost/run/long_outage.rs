@@ -1,11 +1,12 @@
 //! Decides whether an incident of `isr-cost` fits the time, the free space and the write cap,
 //! and measures it with and without the min-ISR gate.
 
+use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::Job;
+use super::{Job, lowering};
 use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
 use crate::config::workload::Workload;
@@ -14,7 +15,9 @@ use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::long_outage::findings::{self, Event, Unusable};
 use crate::studies::isr_cost::long_outage::incident::Incident;
-use crate::studies::isr_cost::long_outage::plan::{Gate, LongPlan, SEGMENT_BYTES_MIN, Threads};
+use crate::studies::isr_cost::long_outage::plan::{
+    Gate, LongChoices, LongPlan, SEGMENT_BYTES_MIN, Threads,
+};
 use crate::studies::isr_cost::long_outage::stored::LongOutage;
 use crate::studies::shared::budget::Budget;
 use crate::studies::shared::budget::{DELETION_COOL_DOWN, OVERRUN_MAX};
@@ -52,8 +55,9 @@ const SPACE_FRACTION: f64 = 0.9;
 const SEGMENTS_AHEAD: f64 = 2.0;
 
 /// One incident, with what one run of it takes.
+#[derive(Clone)]
 pub(super) struct LongWork {
-    plan: LongPlan,
+    pub(super) plan: LongPlan,
     directories: Vec<PathBuf>,
     /// The time and the bytes of one run up to the followers' return.
     until_return: Cost,
@@ -142,6 +146,13 @@ impl LongWork {
         Ok(work)
     }
 
+    /// Returns the same incident with another `load`.
+    pub(super) fn at(&self, load: LongChoices) -> Result<LongWork> {
+        let mut plan = self.plan.clone();
+        plan.load = load;
+        LongWork::estimated(plan, self.directories.clone(), self.disk_fraction)
+    }
+
     pub(super) fn incident(&self) -> Incident {
         self.plan.incident
     }
@@ -172,7 +183,7 @@ impl LongWork {
 
     /// Returns the number of runs that the incident is expected to need.
     fn runs(&self) -> f64 {
-        if self.plan.expects_gate() { 2.0 } else { 1.0 }
+        if self.plan.expects_gate() && !self.plan.expects_overload() { 2.0 } else { 1.0 }
     }
 
     /// Returns the least that one run needs. Except in a freeze, the leaders share the work of
@@ -245,17 +256,18 @@ impl LongWork {
     /// is halved until its estimate fits. The text is empty if no rate does.
     fn rate_advice(&self, bytes_per_s: f64, cap_bytes: f64, free_bytes: u64) -> String {
         let fits = |rate: &f64| {
-            let mut plan = self.plan.clone();
-            plan.load.bytes_per_s = *rate;
-            LongWork::estimated(plan, Vec::new(), self.disk_fraction).is_ok_and(|work| {
-                let space_bytes = work.space_bytes(work.after_return_s(CATCH_UP_LEAST));
-                work.least().bytes <= cap_bytes && space_bytes <= free_bytes as f64
-            })
+            self.at(LongChoices { bytes_per_s: *rate, ..self.plan.load })
+                .is_ok_and(|work| work.least().bytes <= cap_bytes && work.fits_space(free_bytes))
         };
         let least = RECORDS_PER_S_MIN * f64::from(self.plan.load.record_bytes);
         let halved = std::iter::successors(Some(bytes_per_s), |rate| Some(rate / 2.0));
         let rate = halved.take_while(|rate| *rate >= least).find(fits);
         rate.map(|rate| findings::rate_advice(&self.plan, rate)).unwrap_or_default()
+    }
+
+    /// Returns whether the shortest run fits into `free_bytes`.
+    pub(super) fn fits_space(&self, free_bytes: u64) -> bool {
+        self.space_bytes(self.after_return_s(CATCH_UP_LEAST)) <= free_bytes as f64
     }
 
     /// Returns the free space that the fullest disk needs for a run that lasts for `after_return_s`
@@ -318,8 +330,45 @@ pub(super) struct LongRunner<'a> {
 }
 
 impl LongRunner<'_> {
+    /// Measures the first of `works`, and leaves room for the others. If the cluster does not sustain
+    /// a load that the user left open, lowers that of all `works` and adds a sentence to `notes`.
+    pub(super) fn measure(
+        &mut self,
+        works: &mut [LongWork],
+        notes: &mut Vec<String>,
+    ) -> Result<Measured> {
+        loop {
+            let work = &works[0];
+            let (unusable, result) = match self.attempt(work, LongWork::total(&works[1..]))? {
+                ControlFlow::Break(measured) => return Ok(measured),
+                ControlFlow::Continue(failed) => failed,
+            };
+            let Unusable::NotSustained { read_bytes_per_s, .. } = unusable else {
+                return Ok(Err(unusable.reason().to_owned()));
+            };
+            let Some(load) = lowering::after_shortfall(work.plan.load, read_bytes_per_s) else {
+                let workload = work.workload(Gate::With, OBSERVING_S)?;
+                let found = findings::of_overload(&work.plan, &workload, &result, read_bytes_per_s);
+                let found = found.map(|found| (found, vec![result]));
+                return Ok(found.ok_or_else(|| unusable.reason().to_owned()));
+            };
+            let reason =
+                format!("only {} MB/s reached the readers", number(read_bytes_per_s / 1e6));
+            let is_heavier = |work: &&mut LongWork| work.plan.load.bytes_per_s > load.bytes_per_s;
+            let mut heavier: Vec<&mut LongWork> = works.iter_mut().filter(is_heavier).collect();
+            let note = lowering::replace(&mut heavier, load, &reason)?;
+            (self.say)(&note);
+            notes.push(note);
+        }
+    }
+
     /// Measures the incident of `work`, and leaves room for the `later` ones, which need that much.
-    pub(super) fn measure(&mut self, work: &LongWork, later: Cost) -> Result<Measured> {
+    /// Continues with the result of a run that gave no values.
+    fn attempt(
+        &mut self,
+        work: &LongWork,
+        later: Cost,
+    ) -> Result<ControlFlow<Measured, (Unusable, RunResult)>> {
         let plan = &work.plan;
         let mut results: Vec<RunResult> = Vec::new();
         let mut is_repeated = false;
@@ -343,20 +392,20 @@ impl LongRunner<'_> {
                 after_return_s = after_return_s.min(work.after_return_s(1.0));
             }
             let Some(result) = self.run(work, gate, after_return_s)? else {
-                return Ok(Err(self.why_stopped().to_owned()));
+                return Ok(ControlFlow::Break(Err(self.why_stopped().to_owned())));
             };
             let can_repeat = !is_repeated && least.less(later).fits(self.left());
             match Event::usable(plan, &result) {
                 Ok(_) => results.push(result),
                 Err(Unusable::MachinePaused) if can_repeat => is_repeated = true,
-                Err(unusable) => return Ok(Err(unusable.reason().to_owned())),
+                Err(unusable) => return Ok(ControlFlow::Continue((unusable, result))),
             }
         }
         let workload = work.workload(Gate::With, OBSERVING_S)?;
         let mut events = results.iter().filter_map(|result| Event::usable(plan, result).ok());
         let with = events.next().expect("only usable runs are kept, and the first has the gate");
         let found = findings::of(plan, &workload, with, events.next());
-        Ok(Ok((found, results)))
+        Ok(ControlFlow::Break(Ok((found, results))))
     }
 
     /// Runs one variant. Returns `None` if it was interrupted, or had no time or space.

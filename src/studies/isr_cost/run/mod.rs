@@ -2,6 +2,7 @@
 
 mod division;
 mod long_outage;
+mod lowering;
 mod schedule;
 mod short_outages;
 #[cfg(test)]
@@ -259,13 +260,14 @@ impl Found {
         let allowed = division.allowed.less(Cost { seconds: 0.0, bytes: self.written_bytes });
         let mut runner = LongRunner { machine, interrupt, say, allowed, sessions: Vec::new() };
         let mut missing = Vec::new();
-        for (index, work) in division.long.iter().enumerate() {
-            match runner.measure(work, LongWork::total(&division.long[index + 1..]))? {
+        let mut works = division.long.clone();
+        for index in 0..works.len() {
+            match runner.measure(&mut works[index..], &mut self.notes)? {
                 Ok((found, results)) => {
                     self.incidents.push(found);
                     self.results.extend(results);
                 }
-                Err(reason) => missing.push((work.incident(), reason)),
+                Err(reason) => missing.push((works[index].incident(), reason)),
             }
         }
         if self.results.is_empty()

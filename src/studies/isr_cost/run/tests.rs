@@ -1,6 +1,8 @@
 //! Tests how `isr-cost` divides its budget, and when it leaves the long outage out.
 
 use super::*;
+use crate::config::workload::Fetching;
+use crate::studies::isr_cost::long_outage::load::{Adjustable, Cause};
 use crate::studies::shared::request::Options;
 use crate::studies::shared::system::System;
 
@@ -22,6 +24,9 @@ fn job(only: Option<Measurement>) -> Job {
         partitions: 24,
         record_bytes: 1_024,
         system: System::Ackmark,
+        fetching: Fetching::KAFKA,
+        adjustable: Adjustable::Nothing,
+        lowered: None,
     };
     Job { choices, long, incidents: Vec::new(), only, has_budget: true }
 }
@@ -112,4 +117,69 @@ fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
         lighter.long.bytes_per_s = 1e6 * rate.trim_end_matches("MB/s.").parse::<f64>().unwrap();
         assert!(!divided(&lighter, budget_s, room).unwrap().long.is_empty(), "{note}");
     }
+}
+
+/// Returns a job without `--rate` and `--partitions`, whose workloads have `settings`.
+fn open_job(settings: &[(&str, &str)]) -> Job {
+    let mut job = job(Some(Measurement::LongOutage));
+    job.choices = crate::studies::isr_cost::tests::choices(3, 2, settings);
+    job.long.adjustable = Adjustable::RateAndPartitions;
+    job
+}
+
+/// Returns each incident's load in MB/s and its partitions.
+fn loads(job: &Job, room: Room) -> Vec<(f64, u32)> {
+    let division = divided(job, 360, room).unwrap();
+    let loads = division.long.iter().map(|work| work.plan.load);
+    let is_lowered = loads.clone().any(|load| load.lowered.is_some());
+    assert_eq!(division.notes.iter().any(|note| note.contains("was lowered")), is_lowered);
+    loads.map(|load| (load.bytes_per_s / 1e6, load.partitions)).collect()
+}
+
+#[test]
+fn the_default_load_is_lowered_until_it_has_room_and_a_named_one_is_not() {
+    let mut job = open_job(&[]);
+    assert_eq!(loads(&job, AMPLE), [(50.0, 24); 2]);
+    assert_eq!(loads(&job, Room { free_bytes: 13_000_000_000, ..AMPLE }), [(25.0, 24); 2]);
+    let capped = loads(&job, Room { cap_bytes: 5e9, ..AMPLE });
+    assert!(capped.len() == 2 && capped[0] == capped[1] && capped[0].0 < 25.0, "{capped:?}");
+
+    let freeze_bytes = divided(&job, 360, AMPLE).unwrap().long[0].least().bytes;
+    let [freeze, restart] = loads(&job, Room { cap_bytes: freeze_bytes + 3e9, ..AMPLE })[..] else {
+        panic!("both incidents must fit");
+    };
+    assert!(freeze == (50.0, 24) && restart.0 < 50.0, "{restart:?}");
+
+    let tiny = Room { free_bytes: 500_000_000, ..AMPLE };
+    assert!(loads(&job, tiny)[0].1 < 24);
+    job.long.adjustable = Adjustable::Rate;
+    assert!(divided(&job, 360, tiny).is_err());
+}
+
+#[test]
+fn the_default_load_is_lowered_to_half_of_what_the_socket_buffers_carry() {
+    let mut job = open_job(&[("zone_rtt", "10ms")]);
+    assert_eq!(loads(&job, AMPLE), [(3.0, 24); 2]);
+    job.long.fetching.fetchers = 2;
+    assert_eq!(loads(&job, AMPLE), [(6.0, 24); 2]);
+    job.long.fetching.socket_buffer_bytes = None;
+    assert_eq!(loads(&job, AMPLE), [(50.0, 24); 2]);
+
+    let mut named = open_job(&[("zone_rtt", "10ms")]);
+    named.long.adjustable = Adjustable::Nothing;
+    assert_eq!(loads(&named, AMPLE), [(50.0, 24); 2]);
+    let one_zone = open_job(&[("zone_rtt", "10ms"), ("zones", "a")]);
+    assert_eq!(loads(&one_zone, AMPLE), [(50.0, 24); 2]);
+}
+
+#[test]
+fn a_default_load_that_was_not_sustained_gives_way_to_half_of_what_was() {
+    let load = open_job(&[]).long;
+    let next = |read: f64| lowering::after_shortfall(load, read).unwrap();
+    assert_eq!([50e6, 30e6, 0.0].map(|read| next(read).bytes_per_s), [25e6, 12e6, 3e6]);
+    assert_eq!(next(30e6).lowered.map(|lowered| lowered.cause), Some(Cause::Speed));
+    assert!(
+        lowering::after_shortfall(load.lower_rates(Cause::Speed).last().unwrap(), 1.0).is_none()
+    );
+    assert!(lowering::after_shortfall(job(None).long, 30e6).is_none());
 }
