@@ -46,13 +46,17 @@ pub(super) struct Course {
     /// The latency up to which a read is on time. From the pause on, it includes twice the latency
     /// before the pause.
     on_time: Duration,
+    /// The time until followers with a backlog have given every partition its turn. The readers'
+    /// latency can rise for that long although the followers are catching up.
+    round: Duration,
     replicas: usize,
     paused: usize,
     is_sustained: bool,
     /// The time and the latency of each sample before the pause in which a record was read.
     early_reads: Vec<(Duration, Duration)>,
     settled_since: Option<Duration>,
-    /// The time and the latency of the first late read after the followers' return.
+    /// The time of the first late read after the followers' return, and the highest latency within
+    /// one round of it.
     first_late_read: Option<(Duration, Duration)>,
     /// The first time at which the faulty brokers were followers in no ISR.
     pub(super) shrunk_at: Option<Duration>,
@@ -67,12 +71,14 @@ impl Course {
     pub(super) fn new(
         pause: Range<Duration>,
         on_time: Duration,
+        round: Duration,
         replicas: usize,
         paused: usize,
     ) -> Course {
         Course {
             pause,
             on_time,
+            round,
             replicas,
             paused,
             is_sustained: false,
@@ -134,9 +140,13 @@ impl Course {
         let wait = sample.read_wait?;
         if wait > self.on_time {
             self.settled_since = None;
-            let (first_at, first_wait) = *self.first_late_read.get_or_insert((sample.at, wait));
-            let has_grown = wait > first_wait.max(self.pause.end - self.pause.start);
-            return (has_grown && sample.at >= first_at + COPYING_TRIAL)
+            let (first_at, peak) = self.first_late_read.get_or_insert((sample.at, wait));
+            let round_end = *first_at + self.round;
+            if sample.at <= round_end {
+                *peak = wait.max(*peak);
+            }
+            let has_grown = wait > (*peak).max(self.pause.end - self.pause.start);
+            return (has_grown && sample.at >= round_end + COPYING_TRIAL)
                 .then_some(Ending::FallingBehind);
         }
         let is_settled =
@@ -154,8 +164,16 @@ mod tests {
     /// Samples an outage from 5 s to 25 s ten times a second, for two minutes at most. `state` maps
     /// the time to the readers' latency and the size of every ISR.
     fn follow(state: impl Fn(f64) -> (Option<f64>, usize)) -> (Course, Option<(Ending, f64)>) {
+        follow_rounds(0.0, state)
+    }
+
+    fn follow_rounds(
+        round_s: f64,
+        state: impl Fn(f64) -> (Option<f64>, usize),
+    ) -> (Course, Option<(Ending, f64)>) {
         let seconds = Duration::from_secs_f64;
-        let mut course = Course::new(seconds(5.0)..seconds(RETURN_S), seconds(0.5), 3, 2);
+        let mut course =
+            Course::new(seconds(5.0)..seconds(RETURN_S), seconds(0.5), seconds(round_s), 3, 2);
         let ending = (0..1_200).find_map(|step| {
             let at = Duration::from_millis(100 * step);
             let (wait_s, size) = state(at.as_secs_f64());
@@ -198,6 +216,19 @@ mod tests {
             assert_eq!(ending(0.98), Some((Ending::FallingBehind, 35.0 + delay_s)));
             assert_eq!(ending(1.02), None);
         }
+    }
+
+    #[test]
+    fn a_latency_that_rises_within_each_round_ends_the_load_only_if_its_peaks_rise_too() {
+        let ending = |speed: f64| {
+            let state = |at_s: f64| {
+                let (wait_s, size) = gated(at_s, speed, 0.0);
+                let rise_s = (at_s - RETURN_S).max(0.0) % 6.0;
+                (wait_s.map(|wait_s| if wait_s > 1.0 { wait_s + rise_s } else { wait_s }), size)
+            };
+            follow_rounds(6.0, state).1.map(|(ending, _)| ending)
+        };
+        assert_eq!([1.3, 0.9].map(ending), [Ending::Recovered, Ending::FallingBehind].map(Some));
     }
 
     #[test]

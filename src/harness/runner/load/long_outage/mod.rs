@@ -182,7 +182,14 @@ impl LongOutage<'_> {
         });
         let round_trip = self.workload.cells()[0].cluster.zone_rtt;
         let on_time = ON_TIME + load.linger + 2 * round_trip;
-        Course::new(pause, on_time, cluster.replication_factor, faults.len())
+        // The followers need one pass over the partitions to rejoin, and one to acknowledge records.
+        let round_bytes =
+            2.0 * f64::from(self.spec.partitions) * cluster.replica_fetch_bytes_max as f64;
+        let bytes_per_s = cluster.fetching.and_then(|fetching| {
+            Some(f64::from(fetching.fetchers) * fetching.connection_bytes_per_s(round_trip)?)
+        });
+        let round = Duration::from_secs_f64(bytes_per_s.map_or(0.0, |rate| round_bytes / rate));
+        Course::new(pause, on_time, round, cluster.replication_factor, faults.len())
     }
 
     fn sample(&self, tap: &Tap) -> Sample {
