@@ -362,13 +362,10 @@ impl Record {
 
     pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
         let (of, file) = (&RECORD_FILE, RECORD_FILE.path(path));
-        let opened = fs::File::open(&file).map_err(|source| ReadError::Io {
-            of,
-            file: file.clone(),
-            source,
-        })?;
-        let reader = io::BufReader::new(io::Read::take(opened, RECORD_BYTES_MAX));
-        match serde_json::from_reader::<_, Record>(reader) {
+        let text = fs::File::open(&file)
+            .and_then(|opened| io::read_to_string(io::Read::take(opened, RECORD_BYTES_MAX)))
+            .map_err(|source| ReadError::Io { of, file: file.clone(), source })?;
+        match serde_json::from_str::<Record>(&text) {
             Ok(record) if record.survey_version == VERSION => Ok(record),
             Ok(record) => Err(ReadError::Version { of, file, found: record.survey_version }),
             Err(source) => Err(ReadError::Format { of, file, source }),

@@ -186,10 +186,10 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
     Ok(result)
 }
 
-/// Deserialises a migrated result by way of its JSON text, because `from_value` would compile a
-/// second deserializer for the whole schema.
+/// Deserialises a migrated result by way of its JSON text, because any call but `from_str` would
+/// compile a second deserializer for the whole schema.
 fn parse_migrated(value: &Value) -> serde_json::Result<RunResult> {
-    serde_json::from_slice(&serde_json::to_vec(value)?).map_err(|error| {
+    serde_json::from_str(&value.to_string()).map_err(|error| {
         // The error's position refers to the regenerated text and not to the user's file, so it is
         // removed.
         let position = format!(" at line {} column {}", error.line(), error.column());

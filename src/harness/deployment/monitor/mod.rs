@@ -36,7 +36,8 @@ impl Connection {
     pub(crate) fn call<T: DeserializeOwned>(&mut self, request: Request) -> io::Result<T> {
         match self {
             Connection::Local(monitor) => {
-                Ok(serde_json::from_value(monitor.handle(&request).map_err(io::Error::other)?)?)
+                let response = monitor.handle(&request).map_err(io::Error::other)?;
+                Ok(serde_json::from_str(&response.to_string())?)
             }
             Connection::Remote(remote) => {
                 remote.send(&HostRequest::Devices(request)).wait().map_err(io::Error::other)

@@ -127,7 +127,8 @@ impl Pending {
         let line = self.response.recv().map_err(|_| failed("the run is over".to_owned()))??;
         let response: Result<Value, String> =
             serde_json::from_str(&line).map_err(|error| failed(error.to_string()))?;
-        serde_json::from_value(response.map_err(failed)?).map_err(|error| failed(error.to_string()))
+        let response = response.map_err(failed)?.to_string();
+        serde_json::from_str(&response).map_err(|error| failed(error.to_string()))
     }
 }
 
