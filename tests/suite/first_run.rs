@@ -195,6 +195,7 @@ fn everyday_spellings_are_accepted_and_an_invisible_one_is_named() {
         ("survey data --dry-run --need 20k msg/s --durability fsync, direct", 0, "your load"),
         ("survey data --need 500M/s --max-write 200MB", 1, "Warning  --need 500M/s is 500 million"),
         ("survey data --hosts hosts.toml", 2, "DIR data: with --hosts, the measured disks"),
+        ("isr-cost data --hosts hosts.toml", 2, "DIR data: with --hosts, the measured disks"),
         ("workloads ci --set engine=io_uring, epoll", 0, "epoll"),
         ("run pasted.toml --engine io_uring", 2, "pasted.toml:3:8: a no-break space (U+00A0)"),
         ("workloads comment.toml", 2, "comment.toml:3:9: "),

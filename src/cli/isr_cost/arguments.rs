@@ -8,9 +8,8 @@ use clap::Args;
 use super::fetching::FetchingFlags;
 use crate::cli::exit::Failure;
 use crate::cli::survey::flags::{self, Rate};
-use crate::cli::survey::{budget, kafka};
+use crate::cli::survey::{budget, host_file, kafka};
 use crate::cli::{fetch_kafka, run, say};
-use crate::config::hosts::HostFile;
 use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::config::units::duration_from_str;
 use crate::kafka::types::DurabilityMode;
@@ -293,17 +292,9 @@ impl IsrCostArguments {
     }
 
     pub(super) fn request(&self) -> Result<Request, Failure> {
-        let hosts = self.hosts.as_deref().map(HostFile::from_file).transpose();
-        let hosts = hosts.map_err(|error| Failure::usage(&error))?;
-        let mut directories = self.directories.clone();
-        if hosts.is_some() {
-            if !directories.is_empty() {
-                say(
-                    "DIR is not measured: with --hosts, the disks are those under `data` in its file.",
-                );
-            }
-            directories = vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)];
-        }
+        let hosts = host_file(self.hosts.as_deref(), &self.directories)?;
+        let directories =
+            if hosts.is_some() { vec![std::env::temp_dir()] } else { self.directories.clone() };
         let most = self.replication_factor as usize + 1;
         if directories.len() > most {
             return Err(Failure::unusable(format!(

@@ -141,6 +141,9 @@ pub(crate) fn run(
     if let Some(crowded) = crowded {
         run.answer.record.notes.push(format!("The run {crowded}."));
         run.error = Some(crowded);
+    } else if interrupt.load(Ordering::Relaxed) {
+        let note = "The run was interrupted, so only its finished rounds count.";
+        run.answer.record.notes.insert(0, note.to_owned());
     }
     Ok(run)
 }
@@ -187,9 +190,6 @@ fn run_on(
     // The signal that interrupted the run may have killed its nodes too, which is then no error.
     let error = measured.err().filter(|_| !interrupt.load(Ordering::Relaxed));
     notes.extend(error.iter().map(|_| "The run ended early with an error.".to_owned()));
-    if interrupt.load(Ordering::Relaxed) {
-        notes.insert(0, "The run was interrupted, so only its finished rounds count.".to_owned());
-    }
     let of_disks = other_work.iter().map(|work| work.warning(Severity::Distortion)).collect();
     let record = Record {
         isr_cost_version: VERSION,
