@@ -9,7 +9,7 @@ use crate::analysis::results::observed::{self, evidence::Evidence};
 use crate::analysis::results::readers::{self, ReadersMeasured};
 use crate::analysis::results::storage::Storage;
 use crate::analysis::results::sweeps::{Saturation, mode, sweeps};
-use crate::analysis::results::{described, group, outages, schema, stalls, time};
+use crate::analysis::results::{described, group, outages, schema, stalls, time, waits};
 use crate::config::cells::Cell;
 use crate::config::workload::{Fault, Pacing, Workload};
 use crate::harness::deployment::child::{ChildError, Ending};
@@ -175,6 +175,7 @@ impl Measurements {
             });
             let mut cell = measured::cell(workload, planned, repeats, floor);
             cell.storage = Storage::merged(&self.storage[planned.index], &cell.counts);
+            waits::apply(&mut cell, repeats, &self.evidence[planned.index]);
             observed::apply(workload, &mut cell, repeats, &self.evidence[planned.index]);
             self.machine[planned.index].apply(&mut cell, workload.load.until_steady);
             stalls::complete(&mut cell, planned.acks, repeats);

@@ -21,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
-use super::waits;
 use super::warnings::{ACHIEVED_FRACTION_MIN, CellWarning};
 use crate::analysis::results::client_marks::{CONSUMER_LAG, HELD_BACK, REUSED_BODIES};
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
@@ -219,7 +218,7 @@ impl Context<'_> {
     }
 }
 
-/// Adds the observations and the clients' longest waits to `cell`, and updates its warnings, system
+/// Adds the observations to `cell`, and updates its warnings, system
 /// name, guarantee and status accordingly. `evidence` has one entry for each of `repeats`.
 pub(crate) fn apply(
     workload: &Workload,
@@ -232,7 +231,6 @@ pub(crate) fn apply(
         // because histories and comparisons match results by those values.
         first.system.name().clone_into(&mut cell.factors.system);
     }
-    waits::apply(cell, repeats, evidence);
     cell.observed = observations(workload, cell, repeats, evidence);
     let is_explained = ["quota", "driver"].iter().any(|cause| cell.differs_in(cause));
     if is_explained
