@@ -118,7 +118,7 @@ pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<R
         rises.push(Rise::between(steal::percent(other), steal::percent(cell)));
         pairs.push(Pair {
             name: cell.name.clone(),
-            rate: rate_source(cell),
+            rate: rate_source(new, cell),
             base: repeats_of(other)?,
             new: repeats_of(cell)?,
         });
@@ -154,7 +154,7 @@ pub fn compare_rounds(
         }
         pairs.push(Pair {
             name: cell.name.clone(),
-            rate: rate_source(cell),
+            rate: rate_source(&rounds[0].1, cell),
             base: runs_of(found.iter().map(|(base, _)| *base))?,
             new: runs_of(found.iter().map(|(_, new)| *new))?,
         });
@@ -167,10 +167,11 @@ fn twin<'a>(result: &'a RunResult, cell: &Cell) -> Option<&'a Cell> {
     result.cells.iter().find(|other| are_twins(other, cell))
 }
 
-fn rate_source(cell: &Cell) -> RateSource {
+fn rate_source(result: &RunResult, cell: &Cell) -> RateSource {
     match (cell.factors.load_mode.as_str(), cell.factors.rate_percent) {
         ("open", None) => RateSource::Workload,
         ("open", Some(_)) => RateSource::Saturation,
+        _ if result.is_burst(cell) => RateSource::Burst,
         _ => RateSource::Measurement,
     }
 }

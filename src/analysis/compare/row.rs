@@ -93,6 +93,9 @@ pub(super) enum RateSource {
     Workload,
     Saturation,
     Measurement,
+    /// A measurement that ends after a number of bytes. Its latencies only show how long the
+    /// producers' queues are, so the regression gate does not judge them.
+    Burst,
 }
 
 /// The measurements of the same cell on both sides.
@@ -112,7 +115,8 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
         // The regression gate (`Endpoints::Main`) must report metrics that only the baseline has,
         // so their rows are kept for it.
         let is_empty = base.event_count() == 0 || (new.event_count() == 0 && !is_main_only);
-        if is_empty || is_main_only && endpoint == Endpoint::Committed {
+        let is_judged = endpoint != Endpoint::Committed && pair.rate != RateSource::Burst;
+        if is_empty || is_main_only && !is_judged {
             continue;
         }
         for percentile in &options.percentiles {

@@ -56,7 +56,9 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
             super::check_sound("NEW", result)?;
         }
         if !records && common.allow.contains(&Kind::Slowdown) {
-            result.workload.load.remove(SLOWDOWN_KEY);
+            for part in result.parts.values_mut().chain([&mut result.workload]) {
+                part.load.remove(SLOWDOWN_KEY);
+            }
         }
     }
     let mut commit = Commit::find(commit.as_deref());

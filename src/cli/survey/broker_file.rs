@@ -40,6 +40,9 @@ const NOT_TUNING: [&str; 8] = [
     "max.connections.per.ip",
     "replica.selector.",
 ];
+/// The prefix of the limits on connections. They decide whether the clients are admitted, and not how
+/// fast they are served, so they are no part of the settings that identify a history's series.
+const CONNECTION_LIMITS: &str = "max.connection";
 const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
 const FLUSH_INTERVAL: &str = "log.flush.interval.ms";
 const FLUSH_SCHEDULER: &str = "log.flush.scheduler.interval.ms";
@@ -63,7 +66,7 @@ const FAULTY_KEYS_SHOWN: usize = 3;
 pub(super) struct BrokerFile {
     tuning: BTreeMap<String, String>,
     /// Tuning properties that Kafka gets but no result stores, because they may hold a secret, as a
-    /// plug-in's key can.
+    /// plug-in's key can, or because they are [`CONNECTION_LIMITS`].
     unstored: BTreeMap<String, Setting>,
     /// The keys that were meant to tune the brokers, but are misspelt. The user's own brokers
     /// ignore them too.
@@ -114,8 +117,8 @@ impl BrokerFile {
                     ));
                 }
                 // The stored properties are one list, which commas separate.
-                if is_public && secrets::is_word(value) && value.is_ascii() && !value.contains(',')
-                {
+                let is_word = secrets::is_word(value) && value.is_ascii() && !value.contains(',');
+                if is_public && is_word && !key.starts_with(CONNECTION_LIMITS) {
                     file.tuning.insert(key, setting.value);
                 } else {
                     file.unstored.insert(key, setting);
@@ -138,7 +141,8 @@ impl BrokerFile {
         for pair in settings.get(PROPERTIES_KEY).into_iter().flat_map(|list| list.split(',')) {
             all.remove(pair.split('=').next().unwrap_or(pair).trim());
         }
-        self.notes.extend(all.values().map(|Setting { origin, .. }| {
+        let hidden = all.iter().filter(|(key, _)| !key.starts_with(CONNECTION_LIMITS));
+        self.notes.extend(hidden.map(|(_, Setting { origin, .. })| {
             format!("{origin}: applied to Kafka, but not stored, since it may hold a secret")
         }));
         let written = all.into_iter().map(|(key, setting)| (key, escaped(&setting.value)));
@@ -304,8 +308,9 @@ mod tests {
             "max.connections=90 max.connections.per.ip=0 max.connections.per.ip.overrides=a:5 \
              max.connection.creation.rate=50",
         );
-        let applied: Vec<_> = file.tuning.keys().collect();
+        let applied: Vec<_> = file.unstored.keys().collect();
         assert_eq!(applied, ["max.connection.creation.rate", "max.connections"]);
+        assert!(file.tuning.is_empty(), "a history's series would end");
         let unused = "f: not used: max.connections.per.ip, max.connections.per.ip.overrides";
         assert_eq!(file.notes, [unused]);
     }

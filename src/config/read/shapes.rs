@@ -6,7 +6,7 @@ use toml::de::{DeTable, DeValue};
 use crate::config::keys::hosts::Host;
 
 /// The names of arrays of tables. A single `[fault]` is read as `[[fault]]`.
-const REPEATED_TABLES: [&str; 3] = ["fault", "group_event", "host"];
+const REPEATED_TABLES: [&str; 4] = ["fault", "group_event", "host", "part"];
 /// The keys that hold comma-separated text. A list of strings is read as such text.
 const COMMA_SEPARATED: [&str; 4] = ["zones", "controllers", "voters", "allow_from"];
 

@@ -145,6 +145,8 @@ mod tests {
         assert_eq!(each("acks=1,all durability=fsync", |part| part.cells().len()), [2; 3]);
         assert_eq!(each("repeats=2", |part| part.load.repeats), [2; 3]);
         assert_eq!(each("duration=9s", |part| part.load.duration.as_millis()), [9000, 3000, 1000]);
+        let warmup = |part: &Workload| part.load.warmup.as_millis();
+        assert_eq!(each("duration=10s warmup=5s", warmup), [5000, 200, 0]);
         assert_eq!(each("fault.1.for=50ms", |part| part.faults.len()), [2, 0, 0]);
         assert_eq!(each("fault=", |part| part.faults.len()), [0; 3]);
         assert_eq!(each("part=", |part| part.part.clone()), [None]);

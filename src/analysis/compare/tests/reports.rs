@@ -483,3 +483,16 @@ fn a_gate_fails_on_what_only_consumers_feel() {
     let failed = failed_figures(compare(&base, &new, &gate_options()).unwrap());
     assert_eq!(failed, ["consumed p50", "consumed p99"]);
 }
+
+#[test]
+fn the_regression_gate_judges_a_burst_by_its_rate_alone() {
+    let options = gate_options();
+    for (write_bytes_max, has_latencies) in [(0, true), (1 << 20, false)] {
+        let mut result = result(&[1.0; 5]);
+        result.workload.load.insert("write_bytes_max".to_owned(), json!(write_bytes_max));
+        result.cells[0].factors.load_mode = "max".to_owned();
+        let rows = &compare(&result, &result, &options).unwrap().cells[0].rows;
+        assert!(rows.iter().any(|row| row.name == "rate"));
+        assert_eq!(rows.iter().any(|row| row.name.ends_with("p50")), has_latencies);
+    }
+}

@@ -94,14 +94,20 @@ fn a_part_s_settings_are_in_the_digests_of_its_own_cells_only() {
 
 #[test]
 fn the_ended_cells_of_an_earlier_release_are_not_missed() {
-    for (suffix, is_missed) in [(" 2000/s", false), (" healthy", true)] {
-        let mut history = steady(5);
+    for (workload, suffix, is_missed) in [
+        ("ci-replication", " 2000/s", false),
+        ("ci-replication", " healthy", true),
+        ("own", " 2000/s", true),
+    ] {
+        let (mut history, mut tonight) = (steady(5), run(5, 100.0));
+        workload.clone_into(&mut tonight.workload);
         for entry in &mut history {
+            workload.clone_into(&mut entry.workload);
             let name = format!("{}{suffix}", entry.cells[0].name);
             entry.cells.push(EntryCell { name, ..entry.cells[0].clone() });
         }
-        let decision = judged(&history, &run(5, 100.0)).decision;
-        assert_eq!(decision != Outcome::Judged(Pass), is_missed, "{suffix}");
+        let decision = judged(&history, &tonight).decision;
+        assert_eq!(decision != Outcome::Judged(Pass), is_missed, "{workload}{suffix}");
     }
 }
 

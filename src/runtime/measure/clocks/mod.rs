@@ -114,7 +114,6 @@ impl Clocks {
         self.aligned(own, stamps, (MonotonicTime::ZERO, MonotonicTime(u64::MAX)))
     }
 
-    /// Converts the brokers' timestamps of a produce request to this host's clock like
     /// Converts a broker's `stamps` to the clock `own`, given the local times at which the request
     /// was `sent` and `acked`.
     ///
