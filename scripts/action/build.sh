@@ -2,7 +2,7 @@
 # Builds the action's version of ackmark once, and keeps the program for later jobs.
 
 # The files that the build reads.
-SOURCES=(Cargo.toml Cargo.lock build.rs .cargo src templates fixtures/workloads scripts/kafka/pom.xml)
+SOURCES=(Cargo.toml Cargo.lock build.rs .cargo src templates fixtures/workloads docs/schema scripts/kafka/pom.xml)
 KEPT_DAYS=30
 
 # Prints the path at which the runner keeps this version. Its name is a digest of the sources, since a

@@ -56,10 +56,12 @@ fn files(folder: &str) -> Vec<PathBuf> {
 
 #[test]
 fn the_schemas_are_published_as_printed() {
-    for subject in ["workload", "result", "survey", "isr-cost"] {
-        let published = format!("docs/schema/{subject}.schema.json");
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(published);
-        expect_file![file].assert_eq(&ackmark(&["schema", subject]));
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/schema/workload.schema.json");
+    expect_file![file].assert_eq(&ackmark(&["schema", "workload"]));
+    // A unit test of `cli::schema` regenerates these, and the program embeds them.
+    for subject in ["result", "survey", "isr-cost"] {
+        let published = std::fs::read_to_string(format!("docs/schema/{subject}.schema.json"));
+        assert!(ackmark(&["schema", subject]) == published.unwrap(), "{subject}");
     }
 }
 

@@ -1,13 +1,13 @@
 //! Holds what the clients observed of brokers that report neither stage timings nor storage
 //! counters, such as Apache Kafka's.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::{Cell, Counts};
 
 /// What the producers and the topic's metadata showed during one repeat.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct ClientView {
     /// The acknowledged and late records of each broker that acknowledged any.
@@ -53,7 +53,8 @@ pub(crate) struct ClientView {
 
 /// One broker's role in the topic, and how it responded to probes, which are trivial requests sent
 /// during the load. Only the brokers of an existing cluster are probed.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct BrokerView {
     /// The broker's id.
@@ -80,7 +81,8 @@ pub(crate) struct BrokerView {
 }
 
 /// One kind of error in produce responses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Refusal {
     /// Kafka's name of the error code.
     pub(crate) error: String,
@@ -91,7 +93,8 @@ pub(crate) struct Refusal {
 }
 
 /// The records that one broker acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LeaderRecords {
     /// The broker's id.
     pub(crate) broker: i32,
@@ -103,7 +106,8 @@ pub(crate) struct LeaderRecords {
 }
 
 /// A change in the topic's metadata that affected one broker.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct BrokerEvent {
     /// The broker's id.
     pub(crate) broker: i32,
@@ -112,7 +116,8 @@ pub(crate) struct BrokerEvent {
 }
 
 /// The fewest in-sync replicas that a partition had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct SmallestIsr {
     /// The number of in-sync replicas.
     pub(crate) replicas: u32,

@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kafka::types::BrokerId;
@@ -11,7 +10,8 @@ use crate::runtime::measure::clocks::Sighting;
 use crate::runtime::measure::stage::Stage;
 
 /// The network path to a broker on another host.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Link {
     /// The id of the broker at which the path begins. It is absent if the path begins at the load
     /// generator.

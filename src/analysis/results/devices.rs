@@ -1,11 +1,11 @@
 //! The result types for the activity of block devices and of the page cache during a cell.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The activity of one block device during the measured periods of all repeats. The counts
 /// include other processes, and are interpolated between samples that are 250 ms apart.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct DeviceUse {
     /// The kernel's name of the device, or `HOST:NAME` for a device on a remote host.
@@ -35,7 +35,8 @@ pub struct DeviceUse {
 }
 
 /// The values of one host or device metric in each second of a repeat's measured period.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct TimeSeries {
     /// The repeat's index, from 0.

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::measure::histogram::LatencyHistogram;
@@ -23,7 +22,8 @@ pub(super) const QUANTILES: [(&str, &str, f64); 7] = [
 
 /// The samples that were taken in one ten-second period of a repeat. A repeat's last period also
 /// includes the samples that arrived after the load had ended.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Period {
     /// The repeat's index, from 0.
@@ -43,7 +43,8 @@ pub struct Period {
 }
 
 /// One latency distribution of a period.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct PeriodLatency {
     /// The number of records in the distribution.

@@ -2,7 +2,6 @@
 //! subscriptions, consumers that drain a backlog, and brokers that rebuild their replicas on an
 //! empty disk.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::measured::latency;
@@ -20,7 +19,8 @@ use crate::runtime::measure::periods::PeriodSamples;
 const COLD_FRACTION_MIN: f64 = 0.8;
 
 /// What a cell's additional readers received, and how they affected the producers' latency.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Readers {
@@ -44,7 +44,8 @@ pub struct Readers {
 
 /// The acknowledgement latency, split by whether a reader was catching up. Records that were
 /// affected by the preceding cache eviction or outage are in neither part.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct CatchUpLatency {
     /// The latency of the records that were due while a reader was catching up.
@@ -54,7 +55,8 @@ pub struct CatchUpLatency {
 }
 
 /// One drain, in which consumers read a backlog until they catch up.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Drain {
     /// The repeat's index, from 0.
@@ -86,7 +88,8 @@ pub struct Drain {
 }
 
 /// One broker's rebuild of its replicas after it restarted with an empty disk.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Rebuild {
     /// The repeat's index, from 0.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::injected::Origin;
@@ -29,9 +28,10 @@ const P99_BATCHES_MIN: f64 = 1_000.0;
 
 /// A latency stall: a group of records whose waits overlapped in time and each exceeded
 /// `stall_threshold_ns`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
-#[schemars(rename = "LatencyStall")]
+#[cfg_attr(test, schemars(rename = "LatencyStall"))]
 pub struct Stall {
     /// The repeat's index, from 0.
     pub repeat: usize,
@@ -60,9 +60,10 @@ pub struct Stall {
 
 /// The time for which the load generator's machine was not running, during the measured period of
 /// a repeat.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
-#[schemars(rename = "MachinePauses")]
+#[cfg_attr(test, schemars(rename = "MachinePauses"))]
 pub struct Pauses {
     /// The length of the measured period, in nanoseconds.
     pub watched_ns: u64,

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use std::fmt;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::client_view::ClientView;
@@ -65,7 +64,8 @@ impl From<BurstReason> for String {
 }
 
 /// Whether the repeats of a cell measured a steady state or only a burst.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct SteadyState {
     /// `steady` if every repeat began after the buffers were full and its performance stayed
@@ -75,14 +75,15 @@ pub struct SteadyState {
     /// `retention`, `device-cache` and `device-capacity`.
     pub crossed: Vec<String>,
     /// The reasons why the first repeat that was not steady counts as a burst.
-    #[schemars(with = "Vec<String>")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub reasons: Vec<BurstReason>,
     /// The details of each repeat's measured period.
     pub windows: Vec<SteadyWindow>,
 }
 
 /// The details of one repeat's measured period.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct SteadyWindow {
     /// The repeat's index, from 0.
@@ -137,7 +138,8 @@ pub struct SteadyWindow {
 }
 
 /// The throughput and latency in one fifth of a measured period.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct SteadyRound {
     /// The records acknowledged per second or, under `acks=0`, sent per second.

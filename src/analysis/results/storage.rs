@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::schema::Counts;
@@ -14,7 +13,8 @@ const WRITTEN: [Counter; 4] =
 
 /// The storage activity of one cell, as its brokers reported it. Counts are sums over brokers and
 /// repeats, and include topic creation and the warm-up.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Storage {
     /// The log layout that was used: `segments` or `journal`.
@@ -60,7 +60,8 @@ pub struct Storage {
 }
 
 /// The storage events of one kind in one second, on all brokers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct StorageMark {
     /// The repeat's index, from 0.

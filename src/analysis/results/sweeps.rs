@@ -1,7 +1,6 @@
 //! Groups cells that differ only in rate into curves, each with its saturation rate and its knee,
 //! the load beyond which latency grows faster than throughput.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::cells::Cell as Planned;
@@ -12,7 +11,8 @@ use super::knee::{Point, knee};
 use super::schema::Cell;
 
 /// A load sweep: the cells that differ only in their rate.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Sweep {
     /// The cells' common name, without the rate.
     pub name: String,
@@ -32,7 +32,8 @@ pub struct Sweep {
 }
 
 /// The search for the saturation rate, which is the highest rate that was sustained.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Saturation {
     /// The saturation rate in records per second; absent if no rate was sustained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,7 +43,8 @@ pub struct Saturation {
 }
 
 /// One trial of a saturation search.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Probe {
     /// The open-loop target rate in records per second. It is absent for the first probe, which
     /// runs at maximum throughput.
@@ -57,7 +59,8 @@ pub struct Probe {
 }
 
 /// The knee of a sweep: the load with the highest ratio of throughput to mean latency.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Knee {
     /// The index of the cell at the knee.
     pub cell: usize,

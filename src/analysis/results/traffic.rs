@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::measured::Measured;
@@ -12,7 +11,8 @@ pub use crate::kafka::types::Purpose;
 
 /// The traffic from one zone to another for one purpose. It counts whole frames with their length
 /// prefix, but not TCP and IP headers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Flow {
     /// The traffic's purpose: `produce`, `replication`, `consume`, `controller` or `other`, each
     /// including responses; `put` and `get` for the object store; or `damaged` for object slices

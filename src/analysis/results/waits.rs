@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::injected::{Origin, overlap};
@@ -17,7 +16,8 @@ use crate::runtime::measure::stalls::spans::Spans;
 
 /// The longest time for which the producers waited for an acknowledgement, or the consumers for a
 /// record, in a repeat with faults.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LongestWait {
     /// The time at which the record was due, in microseconds since the measured period began.
     pub(crate) at_us: u64,

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::units::{self, Scalar};
@@ -31,7 +30,8 @@ const BATCH_OVERHEAD_BYTES: u64 = 128;
 
 /// The brokers' flush thresholds. A log is synced after `messages` records or `interval_ms`
 /// milliseconds, whichever comes first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Flushing {
     pub(crate) messages: Option<u64>,
     pub(crate) interval_ms: Option<u64>,

@@ -9,7 +9,6 @@ pub(crate) mod keys;
 pub(crate) mod producers;
 pub(crate) mod unmodelled;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::brokers::Flushing;
@@ -22,7 +21,8 @@ use super::difference::Differences;
 pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so the producers' defaults \
     are used wherever no flag or --command-config gives a value";
 
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Setup {
     pub(crate) producers: Producers,

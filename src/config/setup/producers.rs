@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::config::workload::{Client, Codec, Samples};
@@ -34,7 +33,8 @@ pub(crate) const BATCH_HEADER_BYTES: f64 = 61.0;
 pub(crate) const FRAMING_BYTES: f64 = 10.0;
 
 /// The settings of the user's producers. A setting that the user did not give is `None`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Producers {
     pub(crate) client: Client,

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::producers::Producers;
@@ -38,7 +37,8 @@ pub(crate) enum Effect {
 
 /// A timeout or a queue limit of the user's producers. A producer reaches it once its queue has
 /// filled up to `queued_records` and `queued_bytes`, and a record has then waited for `wait_ms`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ProducerLimit {
     pub(crate) key: String,
     pub(crate) value: u64,

@@ -1,11 +1,11 @@
 //! Result types for the bytes of the brokers' logs that a load left dirty in the page cache: how
 //! many there were, and how long the final sync of each disk took.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The write-back state of the brokers' logs after one uninterrupted run.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct LogWriteBack {
     /// The final sync of the logs on each disk, after a load in a page cache mode.
@@ -18,7 +18,8 @@ pub(crate) struct LogWriteBack {
 }
 
 /// The sync of the logs on one disk after the load had ended.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct FinalSync {
     /// The brokers whose logs are on that disk, such as `broker-1`.

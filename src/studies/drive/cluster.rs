@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::blind::{self, BlindSpot};
@@ -21,7 +20,8 @@ use crate::studies::shared::questions::{counted, mode_label};
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::workloads::Part;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Cluster {
     /// The bootstrap servers, as the user gave them.

@@ -8,7 +8,6 @@
 use std::fmt;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Remote;
@@ -45,7 +44,8 @@ const FETCH_CONNECTIONS_MAX: u32 = 256;
 const RECOUNT_PAUSE: Duration = Duration::from_secs(1);
 const COUNTS_MAX: usize = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ConnectionLimit {
     pub(crate) broker: i32,
     /// The number of simultaneous new connections on which the broker answered.

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::harness::runner::session::Cutoff;
@@ -39,7 +38,8 @@ const OVERLOAD_GAP_S: f64 = 30.0;
 /// its next load.
 const THROTTLE_GAP_S: f64 = 2.0;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum Sign {
     /// The broker answered on existing connections, but not on new ones.

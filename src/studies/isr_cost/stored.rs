@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use schemars::JsonSchema;
-use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
 
 use super::long_outage::incident::Incident;
@@ -38,8 +36,9 @@ const RECORD_BYTES_MAX: u64 = 16 << 20;
 pub(crate) const VERSION: u32 = 1;
 
 /// What the min-ISR gate and the wait for the controller add to latency.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(title = "ackmark isr-cost")]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(title = "ackmark isr-cost"))]
 pub(crate) struct Record {
     /// The version of this format, which is 1.
     pub(crate) isr_cost_version: u32,
@@ -70,7 +69,8 @@ pub(crate) struct Record {
     pub(crate) results: Vec<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Findings {
     /// One entry for each possible combination of situation, rule, client and durability mode. A
     /// p99 is present only if there were enough samples.
@@ -87,7 +87,8 @@ pub(crate) struct Findings {
 }
 
 /// The latency of one client with all replicas in sync.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Healthy {
     pub(super) client: Client,
     /// The brokers' durability mode.
@@ -98,7 +99,8 @@ pub(super) struct Healthy {
 
 /// The difference between KIP-966 and the same cluster without one rule (the min-ISR gate or the
 /// wait for the controller), as one client sees it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Cost {
     pub(super) situation: Situation,
     pub(super) rule: Rule,
@@ -112,7 +114,8 @@ pub(super) struct Cost {
 
 /// The median time for which an outage blocked a client, including the time that the leader took to
 /// detect the lagging follower.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Wait {
     pub(super) situation: Situation,
     pub(super) client: Client,
@@ -128,7 +131,8 @@ pub(super) struct Wait {
 
 /// The controller's commit of an ISR change. The part of `total_ms` that the other fields do not
 /// account for is round trips and processing.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Commit {
     /// The median milliseconds from the leader's proposal until it learned of the commit.
     pub(super) total_ms: f64,
@@ -143,7 +147,8 @@ pub(super) struct Commit {
 
 /// The numbers of measurements that were excluded from all values, summed over all variants and
 /// durability modes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct LeftOut {
     /// The outages during which the machine paused.
     pub(super) paused_events: usize,
@@ -162,8 +167,12 @@ pub(crate) struct IsrCost {
 }
 
 /// Returns the JSON Schema (draft 7) of `isr-cost.json`, which tolerates unknown keys.
+#[cfg(test)]
 pub(crate) fn json_schema() -> serde_json::Value {
-    SchemaSettings::draft07().into_generator().into_root_schema_for::<Record>().to_value()
+    schemars::generate::SchemaSettings::draft07()
+        .into_generator()
+        .into_root_schema_for::<Record>()
+        .to_value()
 }
 
 impl Record {

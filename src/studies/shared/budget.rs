@@ -7,7 +7,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The cool-down between deleting data and measuring tail latency, because a disk may stall for
@@ -111,7 +110,8 @@ pub(crate) struct Budget {
 }
 
 /// How `--max-write` limits the runs of a verdict.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct WriteCap {
     pub(crate) bytes: f64,
     /// The bytes per second that all replicas together are planned to write during a verdict's run.

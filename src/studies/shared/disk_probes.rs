@@ -3,9 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::plan::REPLICAS;
 use crate::analysis::statistics::chance_difference;
@@ -36,11 +34,12 @@ const SLOW_SYNC_FACTOR: f64 = 2.0;
 
 /// What the disk probes measured. Unless stated otherwise, each speed is that of the slowest
 /// replica while all three replicas write.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Drive {
     /// The description of the first broker's host, in the same form as in a result file.
-    #[schemars(with = "Value")]
+    #[cfg_attr(test, schemars(with = "serde_json::Value"))]
     pub(crate) environment: RecordedEnvironment,
     /// Whether a data directory is on a RAM-backed file system, so that no disk was measured.
     pub(crate) is_memory: bool,
@@ -70,7 +69,8 @@ pub(crate) struct Drive {
 }
 
 /// One block device that holds brokers' data.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Device {
     /// The kernel's name for the device, if it has one.
     pub(crate) name: Option<String>,
@@ -100,14 +100,16 @@ impl Device {
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Sample {
     /// The bytes that the whole survey had written when this sample was taken.
     pub(crate) written_bytes: f64,
     pub(crate) bytes_per_s: f64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Slowdown {
     pub(crate) from_bytes_per_s: f64,
     pub(crate) to_bytes_per_s: f64,

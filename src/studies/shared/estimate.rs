@@ -1,7 +1,6 @@
 //! Estimates a metric from its value in each round, with the range in which another survey's value
 //! is expected.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use crate::analysis::statistics::biweight::ROUNDS_MIN;
@@ -13,7 +12,8 @@ use crate::analysis::statistics::{in_quadrature, repeat_factor};
 /// `too_noisy` in `survey.json`.
 pub(crate) const SPAN_MAX: f64 = 3.0;
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Estimate {
     /// The estimated value. Depending on the metric, this is a biweight (outlier-resistant) mean of
     /// the rounds, a mean or a quantile.

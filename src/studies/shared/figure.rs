@@ -1,6 +1,5 @@
 //! A measured value with its range and the marks that qualify it.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::estimate::Estimate;
@@ -10,14 +9,15 @@ use super::summary::number;
 /// a convention.
 const CLEAR_DIFFERENCE_FACTOR: f64 = 1.25;
 
-#[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Figure {
     #[serde(flatten)]
     pub(crate) estimate: Estimate,
-    #[schemars(default)]
+    #[cfg_attr(test, schemars(default))]
     pub(crate) too_noisy: bool,
     /// Whether the cell did not run as its label says.
-    #[schemars(default)]
+    #[cfg_attr(test, schemars(default))]
     pub(crate) marked: bool,
     /// Whether one or two stalls decide the value. Present only for the tail latency of a long
     /// continuous run.
@@ -25,7 +25,7 @@ pub(crate) struct Figure {
     pub(crate) few_stalls: Option<bool>,
     /// Whether the value is only a lower bound, because some records were never acknowledged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    #[schemars(default)]
+    #[cfg_attr(test, schemars(default))]
     pub(crate) lower_bound: bool,
 }
 

@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::budget::VERDICT_S_MIN;
@@ -35,7 +34,8 @@ const BATCHES_MIN: f64 = 1_000.0;
 /// record is sent in its own request.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Need {
     /// The required throughput in bytes per second, counting each record's value once, before
     /// compression.
@@ -60,9 +60,8 @@ pub(crate) struct Need {
 }
 
 /// The outcome of a verdict. The values are ordered from best to worst.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Outcome {
     Holds,
@@ -82,7 +81,8 @@ impl Outcome {
 }
 
 /// An outcome that is known without running the load.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Finding {
     pub(crate) outcome: Outcome,
     pub(crate) reason: String,

@@ -1,12 +1,12 @@
 //! Stores the warnings about a survey as a whole under two keys of `survey.json`.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::analysis::results::stored_warnings;
 use crate::runtime::measure::warning::{Severity, Warning};
 
-#[derive(Serialize, Deserialize, JsonSchema)]
+#[derive(Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct StoredNotes {
     notes: Vec<String>,
     /// The entries of `notes` with their severities. Earlier releases did not store them.

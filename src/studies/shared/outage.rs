@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Plan, REPLICAS};
@@ -28,7 +27,8 @@ const POINTS: u64 = 150;
 
 /// The timing of the injected outage, in milliseconds: the lag limit, how long the followers are
 /// paused, and the period at which the pause repeats.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Outage {
     pub(crate) lag_ms: u16,
     pub(crate) away_ms: u16,
@@ -55,7 +55,8 @@ impl Outage {
 }
 
 /// The first outage of one repeat under `acks=1`. Times are in ms from the start of the load.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Timeline {
     pub(crate) paused_ms: f64,
     pub(crate) resumed_ms: f64,
@@ -64,7 +65,8 @@ pub(crate) struct Timeline {
     pub(crate) points: Vec<Point>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Point {
     pub(crate) at_ms: f64,
     /// The number of records that were acknowledged up to this point. `committed` likewise counts

@@ -4,7 +4,6 @@
 //! The rule looks only at what else happened on the host during the slice, never at the slice's
 //! latency.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -67,7 +66,8 @@ pub(crate) const CAUSES: [Cause; 5] = [OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLE
 
 /// One short measurement: a repeat of a cell, a run of the bare writer (which writes to the disk
 /// without brokers), or a trial of the capacity search.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Slice {
     pub(crate) durability: String,
     pub(crate) rate_per_s: f64,

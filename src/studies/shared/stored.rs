@@ -5,8 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use schemars::JsonSchema;
-use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
 
 use super::budget::WriteCap;
@@ -54,8 +52,9 @@ const VERSION: u32 = 1;
 
 /// The result of a survey, a verdict or a capacity search. `summary` has the answers, and the other
 /// keys have the data behind them.
-#[derive(Serialize, JsonSchema)]
-#[schemars(title = "ackmark survey")]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(title = "ackmark survey"))]
 struct Document<'a> {
     #[serde(flatten)]
     record: &'a Record,
@@ -64,12 +63,17 @@ struct Document<'a> {
 
 /// Returns the JSON Schema (draft 7) of `survey.json`. It requires only the keys that every release
 /// wrote, and tolerates unknown ones.
+#[cfg(test)]
 pub(crate) fn json_schema() -> serde_json::Value {
-    SchemaSettings::draft07().into_generator().into_root_schema_for::<Document>().to_value()
+    schemars::generate::SchemaSettings::draft07()
+        .into_generator()
+        .into_root_schema_for::<Document>()
+        .to_value()
 }
 
 /// What a survey stores in addition to the results of its workloads.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Record {
     pub(crate) survey_version: u32,
     pub(crate) started_at: String,
@@ -82,7 +86,7 @@ pub(crate) struct Record {
     pub(crate) disk_bytes_per_s: Vec<f64>,
     // The warnings about the survey as a whole.
     #[serde(flatten, with = "super::notes")]
-    #[schemars(with = "super::notes::StoredNotes")]
+    #[cfg_attr(test, schemars(with = "super::notes::StoredNotes"))]
     pub(crate) notes: Vec<Warning>,
     /// Result folders, relative to the survey's.
     pub(crate) results: Vec<String>,
@@ -161,18 +165,20 @@ pub(crate) struct Record {
     /// The verdict as it was stored. An old verdict that was based on short repeats (slices) is
     /// shown unchanged, because the current rules judge only continuous runs.
     #[serde(default, skip_serializing)]
-    #[schemars(skip)]
+    #[cfg_attr(test, schemars(skip))]
     pub(crate) summary: StoredSummary,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ControlWrites {
     pub(crate) slice: Slice,
     pub(crate) seconds: f64,
 }
 
 /// How a survey measured its tail latencies, its throughputs and its verdict.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Method {
     /// From short slices, each on a new topic. The releases that did not record a method measured

@@ -1,7 +1,6 @@
 //! Holds the findings of a survey as sentences and tables, which the HTML report shows and
 //! `survey.json` stores.
 
-use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::disk_probes::Slowdown;
@@ -12,7 +11,8 @@ use super::workloads::Part;
 use crate::analysis::report::document::{self, Bar, Block};
 pub(crate) use crate::analysis::report::words::capitalised;
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Summary {
     pub(crate) host: String,
     pub(crate) setup: String,
@@ -23,7 +23,7 @@ pub(crate) struct Summary {
     /// The warnings of the individual runs, which the HTML report lists.
     pub(crate) warnings: Vec<String>,
     /// The verdict in a sentence, or how to get one.
-    #[schemars(default)]
+    #[cfg_attr(test, schemars(default))]
     pub(crate) conclusion: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) verdict: Option<Verdict>,
@@ -33,7 +33,8 @@ pub(crate) struct Summary {
     pub(crate) findings: Findings,
 }
 
-#[derive(Debug, Default, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Section {
     pub(crate) question: &'static str,
     pub(crate) answers: Vec<String>,
@@ -41,18 +42,19 @@ pub(crate) struct Section {
     pub(crate) method: String,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Table {
     /// The table's identifier. This is the same in every survey, as are the column and row labels.
     pub(crate) id: &'static str,
     pub(crate) title: String,
-    #[schemars(with = "Vec<String>")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) columns: Vec<Column>,
     pub(crate) rows: Vec<Row>,
     /// Whether this is a main table. Main tables come first in the HTML report, and are compared
     /// between surveys.
     #[serde(rename = "on_screen")]
-    #[schemars(default)]
+    #[cfg_attr(test, schemars(default))]
     pub(crate) is_main: bool,
 }
 
@@ -88,13 +90,15 @@ impl Column {
     }
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Row {
     pub(crate) label: String,
     pub(crate) entries: Vec<Entry>,
 }
 
-#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub(crate) enum Entry {
     Figure(Figure),

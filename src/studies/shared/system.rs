@@ -1,6 +1,5 @@
 //! Lists the kinds of broker that a verdict can be about, and what can be observed of each.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::plan::DEFAULT_SEGMENT_MIB;
@@ -9,9 +8,8 @@ use super::segments::MIB;
 /// The default of Kafka's `log.segment.bytes`.
 pub(crate) const KAFKA_SEGMENT_BYTES: u64 = 1 << 30;
 
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum System {
     #[default]

@@ -1,7 +1,6 @@
 //! Summarises the ISR changes and high watermark stalls that the brokers reported during a cell
 //! (one combination of a workload's settings).
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::measure::around::{self, Split};
@@ -15,7 +14,8 @@ pub const EVENTS_MAX: usize = 2_000;
 
 /// The ISR changes and high watermark stalls of all repeats, from the warm-up to the end of the
 /// load.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Isr {
     /// The distribution of each ISR-related time interval that has samples.
     pub intervals: Vec<Interval>,
@@ -37,7 +37,8 @@ pub struct Isr {
 
 /// The distribution of one kind of time interval, such as the time from an ISR proposal to its
 /// commit.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Interval {
     /// The interval's name, such as `alter_commit`.
     pub name: String,
@@ -51,7 +52,8 @@ pub struct Interval {
 }
 
 /// The counts of changes to one partition's ISR.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Partition {
     /// The partition's index.
     pub partition: i32,
@@ -68,7 +70,8 @@ pub struct Partition {
 }
 
 /// The totals of all high watermark stalls that had the same reason.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Stalls {
     /// The reason for the stalls: `under_min_isr`, `lagging_member` or `new_leader`.
     pub reason: String,
@@ -83,7 +86,8 @@ pub struct Stalls {
 
 /// One latency, split by whether a batch's wait overlapped a stall of any partition's high
 /// watermark. Stalls with the reason `new_leader` do not count.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AroundStalls {
     /// The latency that is split: `acknowledged` or `committed`.
     pub latency: String,
@@ -94,7 +98,8 @@ pub struct AroundStalls {
 }
 
 /// An ISR event that a broker reported in one repeat.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Event {
     /// The repeat's index, from 0.
     pub repeat: usize,

@@ -15,7 +15,6 @@ mod tests;
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::evidence::Evidence;
@@ -39,7 +38,8 @@ const TRANSIENT: [(&str, f64); 5] =
 const SLICE_MAX: Duration = Duration::from_secs(1);
 
 /// One factor or setting of a cell, as asked for and as observed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Observation {
     /// The factor's key in a workload, or one of the conditions `consumer`, `driver` (the load
@@ -60,9 +60,8 @@ pub struct Observation {
 }
 
 /// How an observation compares with what was asked for, from best to worst.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Verdict {

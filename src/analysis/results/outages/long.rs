@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::HoldUp;
@@ -25,7 +24,8 @@ const PAUSE_DIVISOR: u64 = 10;
 const HEALTHY_NS: u64 = 2_000_000_000;
 
 /// What was measured in a long outage besides the delays of the load.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LongOutageDetails {
     /// The nanoseconds from the start of the outage until the faulty brokers were followers in no
     /// ISR. It is null if that did not happen before their return.

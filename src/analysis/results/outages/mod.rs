@@ -14,7 +14,6 @@ mod waits;
 
 use std::ptr;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::faults::followers_stop;
@@ -40,7 +39,8 @@ pub(crate) const TIMELINE_STEPS: u64 = 50;
 
 /// One outage: a group of overlapping faults, and their effect on the clients until the cluster had
 /// recovered.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Outage {
     /// What happened, such as `one follower stops`. Only outages of the same event are comparable.
@@ -81,7 +81,8 @@ pub struct Outage {
 }
 
 /// How an outage affected producers or consumers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct HoldUp {
     /// The length of the longest continuous period in which late records were waiting, in
@@ -117,7 +118,8 @@ impl HoldUp {
 
 /// The breakdown of an outage's delay by what the partition that resumed last was waiting for. The
 /// parts do not overlap.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[non_exhaustive]
 pub struct Causes {
     /// The nanoseconds until the leader found that a follower was lagging, or learned that it was

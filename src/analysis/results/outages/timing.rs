@@ -5,7 +5,6 @@
 
 use std::ops::Range;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::waits::Waits;
@@ -14,7 +13,8 @@ use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome
 
 /// The course of an outage in the partition whose leader was the last to propose an ISR shrink.
 /// Instants are in nanoseconds since the outage began.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Timing {
     /// The committed changes of the ISR, in order of time.
     pub(crate) changes: Vec<Change>,
@@ -37,7 +37,8 @@ pub(crate) struct Timing {
 }
 
 /// One committed change of an ISR.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Change {
     /// Whether the change removed followers. Otherwise it added one.
     pub(crate) is_shrink: bool,

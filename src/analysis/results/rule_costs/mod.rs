@@ -8,7 +8,6 @@ pub(crate) mod healthy;
 #[cfg(test)]
 pub(crate) mod tests;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::outages::Side;
@@ -25,7 +24,8 @@ pub(crate) const OUTAGE_WORKLOADS: &str = "isr-cost-outages-";
 pub(crate) const EVENTS_MIN: usize = 10;
 
 /// A rule of KIP-966 that can be switched off.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Rule {
     /// The min-ISR gate: the high watermark does not advance while the ISR has fewer than min ISR
@@ -90,7 +90,8 @@ impl Variant {
 }
 
 /// A producer, or a consumer of that producer's records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) enum Client {
     #[serde(rename = "acks-1-writes")]
     Acks1Writes,
@@ -140,7 +141,8 @@ impl Client {
 }
 
 /// The quantity that is compared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Statistic {
     /// The median latency with all replicas in sync.
@@ -172,7 +174,8 @@ impl Statistic {
 }
 
 /// The conclusion that is drawn from a difference and its confidence interval.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Finding {
     /// The rule has a cost: the confidence interval excludes zero even when it is widened for the
@@ -187,7 +190,8 @@ pub(crate) enum Finding {
 }
 
 /// The time that a rule (the min-ISR gate or the wait for the controller) adds for one client.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Added {
     /// Whether the difference counts as a cost, as no cost, or as undecided.
     pub(crate) finding: Finding,

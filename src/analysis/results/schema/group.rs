@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Floor, Latency};
 
 /// The results of a cell's consumer group over all repeats.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupCell {
     /// The distributions of each partition's longest pause in each event, by the kind of event and
     /// by what happened to the partition.
@@ -24,7 +24,8 @@ pub struct GroupCell {
 }
 
 /// The pauses of one class of partitions in one kind of event.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Pauses {
     /// The event's kind, or `quiet` for equally long reference periods without an event.
     pub event: String,
@@ -37,7 +38,8 @@ pub struct Pauses {
 }
 
 /// The results of a consumer group in one repeat.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct GroupRepeat {
     /// The cost of each event, in order of time.
     pub events: Vec<EventCost>,
@@ -67,7 +69,8 @@ pub struct GroupRepeat {
 }
 
 /// The cost of one consumer group event, such as a member's joining or leaving.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EventCost {
     /// The event's kind as in the workload, with its target if that is a role.
     pub kind: String,
@@ -104,7 +107,8 @@ pub struct EventCost {
 }
 
 /// The effect of one event on one partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FeltPause {
     /// What happened to the partition: `untouched` (never revoked), `returned` (revoked and
     /// reassigned to the same member), `transferred` (moved to another member) or `lost` (its
@@ -120,7 +124,8 @@ pub struct FeltPause {
 }
 
 /// The owners, pauses and delays of one partition over time.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartitionTimeline {
     /// The partition's owners, in order of time.
     pub owners: Vec<Owner>,
@@ -133,7 +138,8 @@ pub struct PartitionTimeline {
 }
 
 /// One period in which a member owned a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Owner {
     /// The member's number, which it keeps when it rejoins.
     pub member: u32,

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::measure::histogram::Percentile;
 
 /// The latency distributions of a cell. Unless stated otherwise, each latency begins at a record's
 /// own intended send time.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CellLatency {
     /// The latency until the acknowledgement.
     pub acknowledged: Latency,
@@ -29,7 +29,8 @@ pub struct CellLatency {
 }
 
 /// One latency distribution, with its summary statistics.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Latency {
     /// The number of samples.
     pub count: u64,
@@ -84,7 +85,8 @@ impl Latency {
 }
 
 /// The time that acknowledged batches spent in one stage of their path.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Stage {
     /// The stage's name, such as `append` or `follower_sync`.
     pub name: String,
@@ -103,7 +105,8 @@ pub struct Stage {
 
 /// The records whose latency lies around one percentile, and the time that they spent in each
 /// stage.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StageBand {
     /// The percentile around which the band lies: `p50` or `p99`.
     pub percentile: String,
@@ -119,7 +122,8 @@ pub struct StageBand {
 }
 
 /// The check of whether the stages add up to the acknowledgement latency.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Reconciliation {
     /// The median of the sum of each batch's stages in nanoseconds, computed from the brokers'
     /// timestamps.
@@ -148,7 +152,8 @@ pub struct Reconciliation {
 /// A lower bound of the time from the actual send to the acknowledgement, from parts measured in
 /// the same run. The bound excludes the load generator's own delay, so it is compared with
 /// `acknowledged_service`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Floor {
     /// The formula by which the parts add up to the bound, written with the parts' names.
     pub formula: String,

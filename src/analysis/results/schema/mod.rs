@@ -5,8 +5,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
-use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -43,8 +41,9 @@ pub const SCHEMA_VERSION: u32 = 2;
 
 /// Returns the JSON Schema (draft 7) of a result of this version. The schema requires only what a
 /// reader needs, and allows unknown keys.
-pub fn json_schema() -> Value {
-    let generator = SchemaSettings::draft07().into_generator();
+#[cfg(test)]
+pub(crate) fn json_schema() -> Value {
+    let generator = schemars::generate::SchemaSettings::draft07().into_generator();
     let mut schema = generator.into_root_schema_for::<RunResult>();
     schema.insert("title".to_owned(), "ackmark result".into());
     schema.to_value()
@@ -54,7 +53,8 @@ pub fn json_schema() -> Value {
 pub const INTERRUPTED: &str = "interrupted";
 
 /// The result of one run: its environment, its workload and the measurements of every cell.
-#[derive(Clone, Debug, PartialEq, JsonSchema)]
+#[derive(Clone, Debug, PartialEq)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RunResult {
     /// The version of the result's schema; see [`SCHEMA_VERSION`].
     #[allow(rustdoc::private_intra_doc_links, reason = "the published schema has this text")]
@@ -70,33 +70,33 @@ pub struct RunResult {
     /// Whether all cells were measured, and the run was not told to stop before its end.
     pub status: Status,
     /// Why the run is partial, if it is.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, serde(default, skip_serializing_if = "Option::is_none"))]
     pub status_reason: Option<String>,
     /// The facts about the host, kernel, device and limits: what `ackmark probe --json` prints
     /// under `environment`, with additions such as the run's `data_directories`.
-    #[schemars(with = "Value")]
+    #[cfg_attr(test, schemars(with = "Value"))]
     pub environment: RecordedEnvironment,
     /// The measurements, such as loopback round trips and durable writes, from which the lower
     /// bounds of the cells' latency (`floor`) were computed. There is one entry for each pacing of
     /// the load, followed by one for each kind of object that followers read from an object store.
-    #[serde(default)]
+    #[cfg_attr(test, serde(default))]
     pub floors: Vec<Value>,
     /// The workload that was run, with every default spelled out.
     pub workload: Workload,
     /// The settings of each `[[part]]` of the workload that was run, by the part's name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, serde(default, skip_serializing_if = "BTreeMap::is_empty"))]
     pub parts: BTreeMap<String, Workload>,
     /// The cells, in matrix order. Those of the workload's parts follow those of its main part.
     pub cells: Vec<Cell>,
     /// The load sweeps, each of which groups the cells that differ only in their rate.
-    #[serde(default)]
+    #[cfg_attr(test, serde(default))]
     pub sweeps: Vec<Sweep>,
     /// Caveats that apply to the whole run's measurements.
-    #[serde(default)]
-    #[schemars(with = "Vec<String>")]
+    #[cfg_attr(test, serde(default))]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub warnings: Vec<Warning>,
     /// The ways in which the run differed from its workload, and those of them that were waived.
-    #[serde(default, skip_serializing_if = "Differences::is_empty")]
+    #[cfg_attr(test, serde(default, skip_serializing_if = "Differences::is_empty"))]
     pub differences: Differences,
 }
 
@@ -129,7 +129,8 @@ impl RunResult {
 }
 
 /// The program that measured.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Tool {
     /// The program's name, `ackmark`.
     pub name: String,
@@ -148,7 +149,8 @@ fn unknown() -> String {
 }
 
 /// Whether a run, cell or repeat finished.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
     /// The run, cell or repeat finished as planned.
@@ -159,7 +161,8 @@ pub enum Status {
 }
 
 /// The workload, with all defaults filled in.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Workload {
     /// The workload's name, which is also that of its results folder.
     pub name: String,
@@ -190,7 +193,8 @@ pub struct Workload {
 }
 
 /// One combination of the matrix's factors, with the measurements of all its repeats merged.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Cell {
     /// The cell's position in the matrix, from 0.
     pub index: usize,
@@ -259,7 +263,7 @@ pub struct Cell {
     pub repeats: Vec<Repeat>,
     /// Caveats that apply to this cell's measurements.
     #[serde(default)]
-    #[schemars(with = "Vec<String>")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub warnings: Vec<CellWarning>,
     /// The storage activity of the brokers' logs; absent if the brokers do not report it. Releases
     /// without this key used the `segments` layout, with `fallocate` in the page-cache modes and
@@ -299,7 +303,8 @@ impl Cell {
 }
 
 /// Whether a latency sample is a record or a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Samples {
     /// Each record is a sample, timed from its own intended send time.
@@ -312,7 +317,8 @@ pub enum Samples {
 /// The counts of the records whose intended send time lies in the measured period, by what became
 /// of them. `due = sent + unsent` and, unless `acks=0`, `sent = acknowledged + failed +
 /// unanswered`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Counts {
     /// The number of records that were scheduled in an open loop, or sent in any other mode.
     pub due_records: u64,
@@ -344,7 +350,8 @@ pub struct Counts {
 }
 
 /// The counts of the produce attempts that failed with one kind of error.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErrorCount {
     /// The number of attempts to send a batch that failed with this error.
     pub batches: u64,
@@ -353,7 +360,8 @@ pub struct ErrorCount {
 }
 
 /// The offered and the achieved rate.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rate {
     /// The offered rate in records per second; absent unless the load is an open loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]

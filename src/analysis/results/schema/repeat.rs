@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -11,7 +10,8 @@ use super::{Counts, ErrorCount, GroupRepeat, Latency, Status};
 use crate::analysis::results::waits::LongestWait;
 
 /// One repeat of a cell.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Repeat {
     /// The repeat's index, from 0.
     pub repeat: usize,
@@ -74,7 +74,8 @@ pub struct Repeat {
 }
 
 /// One second of a repeat. A record belongs to the second in which it was acknowledged.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Interval {
     /// The index of the second, counted from the start of the measured period.
     pub second: u64,
@@ -92,7 +93,8 @@ pub struct Interval {
 }
 
 /// A fault or other event in the cluster during a repeat.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Event {
     /// The time at which the event began, in microseconds since the repeat's measured period
     /// began.
@@ -113,7 +115,8 @@ pub struct Event {
 }
 
 /// One loss of the first partition's leader, and what followed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Failover {
     /// The time at which the fault was injected, in microseconds since the repeat's measured
     /// period began.
@@ -133,7 +136,8 @@ pub struct Failover {
 }
 
 /// The distribution of one failover interval over all losses of a leader in a cell.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FailoverInterval {
     /// The interval's name. `detection`, `election`, `propagation`, `client` and `answer` are
     /// consecutive phases, which add up to `acknowledged`. The other intervals are
@@ -147,7 +151,8 @@ pub struct FailoverInterval {
 
 /// The findings of the audit, which reads every replica back after a repeat and checks the
 /// guarantees. The counts are of records, including the warm-up's, unless they say otherwise.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Check {
     /// The guarantees that the durability mode gives under these faults, beyond those of every
     /// mode: acknowledged records are kept (`acknowledged`), records that a consumer saw are kept
@@ -194,7 +199,8 @@ pub struct Check {
 }
 
 /// The resource usage of one process of the run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Node {
     /// The process's name, such as `controller`, `broker-1` or `driver` (the load generator).
     pub name: String,

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::Cluster;
@@ -14,7 +13,8 @@ use crate::config::keys::rebalance::varied;
 use crate::config::keys::units::{show_duration, show_size};
 
 /// The settings that identify a cell, whether or not the workload varies them.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Factors {
     /// The producers' `acks`: `0`, `1` or `all`.
     pub acks: String,

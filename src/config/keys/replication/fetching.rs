@@ -3,7 +3,6 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const FETCHERS_PROPERTY: &str = "num.replica.fetchers";
@@ -18,7 +17,8 @@ pub(crate) const SEND_BUFFER_BYTES: u32 = 100 << 10;
 const WINDOW_PER_BUFFER_BYTE: f64 = 1.2;
 
 /// How a follower fetches from one leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fetching {
     /// The number of connections, each with its own thread and partitions
     /// (`num.replica.fetchers`).

@@ -1,7 +1,6 @@
 //! Values of the keys of `[load]` for independent producers (`load.producers`), each of which
 //! batches like a separate Kafka client.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const PRODUCERS_MAX: u32 = 2_000;
@@ -9,7 +8,8 @@ pub(crate) const JAVA_SEND_BUFFER_BYTES: u64 = 128 << 10;
 pub(crate) const STICKY_MS_MAX: u64 = 900_000;
 
 /// A client library.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Client {
     #[default]
@@ -31,7 +31,8 @@ impl Client {
 }
 
 /// A value of `compression.type`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Codec {
     #[default]

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::drives::DriveSet;
@@ -14,7 +13,8 @@ pub(super) const REQUESTS: &str = "wiops";
 
 /// The cgroup limits on writes to a disk, in bytes per second and in writes per second. Each is
 /// null if no such limit is visible.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct WriteLimits {
     pub(crate) bytes_per_s: Option<f64>,
     pub(crate) writes_per_s: Option<f64>,

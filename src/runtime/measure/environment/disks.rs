@@ -1,6 +1,5 @@
 //! What a result records about the disk behind a data directory. `harness::machine` finds it out.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What a user needs to recognise the disk behind a data directory.
@@ -26,7 +25,8 @@ pub struct DiskIdentity {
 }
 
 /// The reads and writes that a data directory's disks performed while ackmark was idle.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct OtherWork {
     /// The kernel's name for the device that holds the directory.

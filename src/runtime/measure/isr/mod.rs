@@ -7,14 +7,14 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::histogram::LatencyHistogram;
 
 /// One ISR or high watermark event of one partition. Timestamps are nanoseconds of
 /// `CLOCK_MONOTONIC`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct IsrEvent {
     /// The topic's name.
     pub topic: String,
@@ -39,7 +39,8 @@ fn is_zero(count: &u64) -> bool {
 }
 
 /// The kind of an ISR event, with its timestamps.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum IsrEventKind {
     /// The broker became the leader. The event is recorded when its high watermark first advances,
@@ -108,7 +109,8 @@ pub enum IsrEventKind {
 }
 
 /// Whether an ISR change adds or removes members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum IsrChange {
     /// A follower joins.
@@ -118,7 +120,8 @@ pub enum IsrChange {
 }
 
 /// How a proposed change ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum IsrOutcome {
     /// The controller committed the change as proposed.
@@ -130,9 +133,8 @@ pub enum IsrOutcome {
 }
 
 /// Why the high watermark stood still.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum StallReason {
     /// The min-ISR gate was closed: the high watermark is held while the ISR is below min ISR.

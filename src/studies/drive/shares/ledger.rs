@@ -6,14 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::load::client::gauges::LoadGauges;
 
 /// The records that one share wrote to and read from an existing topic, including its warm-up.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ShareLedger")]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "ShareLedger"))]
 pub(crate) struct Ledger {
     /// The share's own records that the brokers acknowledged. A partition without any has no entry.
     pub(crate) acknowledged: Vec<Entry>,
@@ -22,8 +22,9 @@ pub(crate) struct Ledger {
 }
 
 /// A number of records in one partition, whose offsets are at least `start` and less than `end`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "ShareLedgerEntry")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "ShareLedgerEntry"))]
 pub(crate) struct Entry {
     pub(crate) partition: usize,
     pub(crate) records: u64,

@@ -18,7 +18,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -31,8 +30,9 @@ use crate::studies::shared::need::Need;
 pub(crate) const SHARES_MAX: u32 = 1_000;
 
 /// One of the processes that run a load together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "LoadShare")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "LoadShare"))]
 pub(crate) struct Share {
     /// The number of this share, counted from 0.
     pub(crate) index: u32,

@@ -4,7 +4,6 @@
 //! permission can read. If one reading shows more records than another, it was answered after the
 //! other was sent.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The topic is read every `FINE_INTERVAL_MS` for the first `FINE_READINGS_MS` of a load, which
@@ -13,7 +12,8 @@ const FINE_INTERVAL_MS: i64 = 100;
 const FINE_READINGS_MS: i64 = 1_000;
 
 /// One reading of the topic's end offsets. Its times count from `--start-at` on the share's own clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct EndReading {
     pub(crate) sent_ms: i64,
     pub(crate) answered_ms: i64,

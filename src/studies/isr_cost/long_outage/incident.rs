@@ -1,12 +1,10 @@
 //! The kinds of incident that the long outage can be, and their names.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// What happens to the brokers during the long outage.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, clap::ValueEnum,
-)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Incident {
     /// Enough followers get SIGSTOP for the ISR to fall below min ISR. One broker leads all

@@ -2,7 +2,6 @@
 
 use std::iter::successors;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::findings::megabytes;
@@ -18,7 +17,8 @@ pub(crate) enum Adjustable {
 }
 
 /// Why the load was lower than the default.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Lowered {
     /// The default load, in the unit of `rate_bytes_per_s`.
     pub(super) from_bytes_per_s: f64,
@@ -26,7 +26,8 @@ pub(crate) struct Lowered {
 }
 
 /// What did not suffice for the default load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Cause {
     /// The followers' socket buffers, over the emulated distance.

@@ -1,6 +1,5 @@
 //! The findings of the long outage, as `isr-cost.json` stores them.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::incident::Incident;
@@ -10,7 +9,8 @@ use crate::config::workload::Fetching;
 use crate::studies::shared::system::System;
 
 /// What the min-ISR gate costs when brokers fail for many seconds under load.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LongOutage {
     /// What happened to the brokers.
     #[serde(default)]
@@ -100,7 +100,8 @@ fn always() -> bool {
 }
 
 /// The range of a time over the partitions, in milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Extremes {
     /// The shortest time of any partition.
     pub(super) shortest: f64,
@@ -109,7 +110,8 @@ pub(super) struct Extremes {
 }
 
 /// How the outage delayed one client with and without the min-ISR gate, in milliseconds.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct GateCost {
     pub(super) client: LongClient,
     /// The worst latency with the gate.
@@ -130,7 +132,8 @@ pub(super) struct GateCost {
 
 /// A producer, a consumer of its records, or the `acks=all` producer's writes to a second topic with
 /// min ISR 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) enum LongClient {
     #[serde(rename = "acks-1-writes")]
     Acks1Writes,

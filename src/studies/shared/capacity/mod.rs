@@ -16,7 +16,6 @@ pub(crate) mod trial;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::bracket::Bracket;
@@ -33,12 +32,14 @@ use crate::studies::drive::harm::Sign;
 const LOWER_BOUND_ONLY_FACTOR: f64 = 2.0;
 
 /// The options of a capacity search (`--need max`).
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Goal {
     pub(crate) up_to_bytes_per_s: Option<f64>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Capacity {
     #[serde(flatten)]
     pub(crate) goal: Goal,
@@ -70,14 +71,16 @@ pub(crate) struct Capacity {
 }
 
 /// A load that was stopped, or not started, to protect a cluster's other clients.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Stop {
     pub(crate) bytes_per_s: f64,
     pub(crate) sign: Sign,
 }
 
 /// Why a search tried no further load.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum End {
     /// The load that holds and the load that fails are close together.

@@ -3,7 +3,6 @@
 //! A lighter load hardly helps on a plateau, so the remaining time is better spent on finding the
 //! capacity under a looser limit.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::trial::Trial;
@@ -17,7 +16,8 @@ const GROWTH_MAX: f64 = 0.25;
 pub(super) const WIDE_SPAN: f64 = 15.0;
 pub(super) const NARROW_SPAN: f64 = 3.9;
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Plateau {
     /// The lowest and the highest of the loads that missed the limit with about the same p99, in
     /// bytes per second. `p99_ms` has the lowest and the highest p99.
@@ -30,7 +30,8 @@ pub(crate) struct Plateau {
 
 /// A second capacity search, with a p99 limit above the nearly constant p99 at which the first
 /// search's loads missed their limit.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Looser {
     pub(crate) p99_ms: f64,
     pub(crate) holds_bytes_per_s: Option<f64>,

@@ -1,6 +1,5 @@
 //! Reduces the verdict on one load to the facts that the capacity search needs.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::ClientView;
@@ -12,7 +11,8 @@ use crate::studies::shared::judge::queues::Queue;
 use crate::studies::shared::need::{Need, Outcome};
 use crate::studies::shared::questions::reasons::Explanation;
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Trial {
     pub(crate) durability: String,

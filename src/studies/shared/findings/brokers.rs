@@ -1,6 +1,5 @@
 //! Finds the brokers whose partitions were late, from what each acknowledged as a leader.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::LeaderRecords;
@@ -8,7 +7,8 @@ use crate::analysis::results::culprit::{GAP, LATE_FRACTION_MAX, late_share};
 
 /// The leaders whose records were late far more often than the others'. The cause may also be a
 /// slow follower of theirs.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LateBrokers {
     pub(crate) brokers: Vec<i32>,
     /// The percentage of late records among those that these brokers acknowledged.

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::brokers::LateBrokers;
@@ -41,7 +40,8 @@ use crate::studies::shared::workloads::{Part, mode_named};
 /// probability, by the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Verdict {
     pub(crate) need: Need,
     /// The worst outcome among the requested durability modes.
@@ -55,7 +55,8 @@ pub(crate) struct Verdict {
     pub(crate) fast: Vec<ModeVerdict>,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ModeVerdict {
     pub(crate) durability: String,
     pub(crate) outcome: Outcome,
@@ -91,7 +92,8 @@ pub(crate) struct ModeVerdict {
     is_marked: bool,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct UnbrokenRun {
     pub(crate) measured_s: f64,
     /// The percentage of records that exceeded the latency limit, with the confidence bounds that
@@ -148,7 +150,8 @@ pub(crate) struct UnbrokenRun {
     pub(crate) decision: Decision,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Rebuilt {
     pub(crate) outcome: Outcome,
     pub(crate) p99_ms: Option<f64>,

@@ -4,7 +4,6 @@
 //! This check counts records, whereas the other rules infer from rates. Records do not count as
 //! missing if they cannot be observed, or if a retry delivered them.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::BACKLOG_S_MIN;
@@ -20,7 +19,8 @@ use crate::studies::shared::need::asked_mode;
 const OTHER_LOGS_BYTES: f64 = 1e6;
 
 /// What happened to the records of a run that were not delivered.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Account {
     pub(crate) due_records: u64,

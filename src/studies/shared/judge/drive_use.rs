@@ -5,7 +5,6 @@
 //! and a shallow queue underuses a disk that serves requests in parallel. The last part of an
 //! overloaded run has neither problem.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::SATURATED;
@@ -25,7 +24,8 @@ const SMALL_REQUEST_BYTES: f64 = 65_536.0;
 const QUEUED_SYNCS: f64 = 2.0;
 
 /// The throughput and the IOPS of one disk at its limit.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Sustained {
     pub(crate) bytes_per_s: f64,
     pub(crate) writes_per_s: f64,

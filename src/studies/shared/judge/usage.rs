@@ -1,6 +1,5 @@
 //! Measures how busy the CPUs and the disk were during a run.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{FAR_BEYOND, SATURATED};
@@ -39,7 +38,8 @@ const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
 
 /// How busy the CPUs and the disk were. CPU values are fractions of all `cpus`, from 0 to 1. A
 /// value is null if it was not observed.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Usage {
     pub(crate) cpus: f64,

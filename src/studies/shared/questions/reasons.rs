@@ -1,6 +1,5 @@
 //! Puts the judge's decision and advice into words. No code parses these texts.
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::preset;
@@ -21,7 +20,8 @@ use crate::studies::shared::{budget, segments};
 
 /// The summary's explanation of one run. A capacity search keeps one for each load, because it
 /// stores the full results of only two runs.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Explanation {
     pub(crate) result: String,
