@@ -84,7 +84,7 @@ impl Repository {
     /// calls and installs a program that replays a result. The machine's own `cargo` is out of reach.
     fn with_stand_in_for_cargo(mut self) -> Repository {
         let program = replaying(self.folder.path(), &scaled(1.0, 0.002));
-        let prepare = r#"mkdir -p ../action/{.cargo,src,templates,fixtures/workloads} ../bin
+        let prepare = r#"mkdir -p ../action/{.cargo,src,templates,fixtures/workloads,docs/schema} ../bin
             for folder in ${PATH//:/ }; do ln -s "$folder"/* ../bin 2> /dev/null || true; done
             rm -f ../bin/cargo
             cp -r "$ACTION"/{scripts,Cargo.toml,Cargo.lock,build.rs} ../action

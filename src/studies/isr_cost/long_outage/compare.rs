@@ -155,16 +155,17 @@ pub(in crate::studies::isr_cost) fn headline(
         sides.map(|side| Some(seconds(side.cost(LongClient::Acks1Reads)?.added_ms)));
     let copying = match sides.map(|side| side.copy_bytes_per_s.map(megabytes_per_s)) {
         [Some(base), Some(new)] if sides[0].incident == Incident::Freeze => {
-            format!(" The followers copy {base} in BASE and {new} in NEW.")
+            Some(format!("The followers copy {base} in BASE and {new} in NEW."))
         }
-        _ => String::new(),
+        _ => None,
     };
-    Some(format!(
-        "For the {}, the min-ISR gate adds {} to acks=1 reads in BASE and {} in NEW.{copying}",
-        sides[0].incident.noun(),
-        base_added?,
-        new_added?
-    ))
+    let noun = sides[0].incident.noun();
+    let added = base_added.zip(new_added).map(|(base, new)| {
+        format!(
+            "For the {noun}, the min-ISR gate adds {base} to acks=1 reads in BASE and {new} in NEW."
+        )
+    });
+    added.into_iter().chain(copying).reduce(|added, copying| format!("{added} {copying}"))
 }
 
 /// Returns the values of `incident` in two runs side by side. The table is empty if neither had it.

@@ -183,8 +183,12 @@ fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> Unusable {
         System::Kafka => ", while Kafka's JVMs had only just started",
         _ => "",
     };
+    let threads = match plan.load.system {
+        System::Kafka => "",
+        _ => ", and each broker has as many threads as --fetchers",
+    };
     let reason = format!(
-        "only {} MB/s of {} MB/s reached the readers before the outage{cold_start}{}",
+        "only {} MB/s of {} MB/s reached the readers before the outage{cold_start}{threads}{}",
         megabytes(sustained),
         wanted / 1e6,
         rate_advice(plan, advised)

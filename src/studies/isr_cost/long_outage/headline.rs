@@ -72,6 +72,7 @@ fn opening(alike: &[&LongOutage], is_first: bool) -> (String, &'static str) {
     let when = format!("When {} {verbs}", first.incident.subject(first.followers));
     let (outage, rate) = (set_seconds(first.outage_ms), first.rate());
     match first.incident {
+        _ if !is_first && first.lowered.is_some() => (format!("{when} at {rate}"), "the gate"),
         _ if !is_first => (when, "the gate"),
         Incident::Restart | Incident::Crash => {
             (format!("{when}, with an outage of {outage} at {rate}"), "the min-ISR gate")

@@ -58,7 +58,7 @@ pub(super) fn refusal(what: &str, reason: &str) -> SurveyError {
 }
 
 /// Returns the incidents that fit into `total` once `spent` is used, and notes on the others. Fails
-/// if the user named one of those, or if nothing is left to measure.
+/// if the job requires one of those, or if nothing is left to measure.
 fn fitting(
     job: &Job,
     mut planned: Vec<Planned>,
@@ -82,7 +82,7 @@ fn fitting(
         });
         match checked {
             Ok(work) => works.push(work),
-            Err(reason) if are_named => return Err(refusal(incident.noun(), &reason)),
+            Err(reason) if job.requires(incident) => return Err(refusal(incident.noun(), &reason)),
             Err(reason) => missing.push((incident, reason)),
         }
     }

@@ -56,6 +56,18 @@ pub(crate) struct Job {
     pub(crate) has_budget: bool,
 }
 
+impl Job {
+    /// Returns whether the command fails without `incident`: the user named it, or selected the long
+    /// outage, whose first answer is the freeze.
+    fn requires(&self, incident: Incident) -> bool {
+        let is_selected = self.only == Some(Measurement::LongOutage)
+            && self.incidents.is_empty()
+            && incident == Incident::Freeze
+            && self.choices.min_isr > 1;
+        is_selected || self.incidents.contains(&incident)
+    }
+}
+
 /// What was measured, even if the run ended early.
 pub(crate) struct IsrCostRun {
     pub(crate) answer: IsrCost,
@@ -182,7 +194,7 @@ fn run_on(
     };
     let measured = found
         .measure_short(&division, request.budget, machine, interrupt, say)
-        .and_then(|()| found.measure_long(&division, machine, interrupt, say));
+        .and_then(|()| found.measure_long(job, &division, machine, interrupt, say));
     let Found { modes, mut results, incidents, mut notes, .. } = found;
     for result in &mut results {
         result.environment.record_other_work(&other_work);
@@ -252,6 +264,7 @@ impl Found {
 
     fn measure_long(
         &mut self,
+        job: &Job,
         division: &Division,
         machine: &dyn Machine,
         interrupt: &AtomicBool,
@@ -276,9 +289,13 @@ impl Found {
             return Err(division::refusal("long outage", reason));
         }
         // The note on an interruption says why incidents are missing.
-        if !interrupt.load(Ordering::Relaxed) {
-            self.notes.extend(division::left_out(&missing, self.incidents.is_empty()));
+        if interrupt.load(Ordering::Relaxed) {
+            return Ok(());
         }
+        if let Some((incident, reason)) = missing.iter().find(|(one, _)| job.requires(*one)) {
+            return Err(division::refusal(incident.noun(), reason));
+        }
+        self.notes.extend(division::left_out(&missing, self.incidents.is_empty()));
         Ok(())
     }
 }

@@ -127,6 +127,15 @@ fn open_job(settings: &[(&str, &str)]) -> Job {
     job
 }
 
+#[test]
+fn the_selected_long_outage_is_refused_without_its_freeze_unless_min_isr_is_1() {
+    let mut job = open_job(&[("session_timeout", "30s")]);
+    let error = divided(&job, 360, AMPLE).err().unwrap().to_string();
+    assert!(error.contains("the freeze cannot be measured"), "{error}");
+    job.choices = crate::studies::isr_cost::tests::choices(3, 1, &[]);
+    assert_eq!(divided(&job, 360, AMPLE).unwrap().long.len(), 1);
+}
+
 /// Returns each incident's load in MB/s and its partitions.
 fn loads(job: &Job, room: Room) -> Vec<(f64, u32)> {
     let division = divided(job, 360, room).unwrap();
