@@ -8,6 +8,10 @@ use crate::analysis::report::words::listed;
 use crate::studies::isr_cost::headline::span;
 use crate::studies::isr_cost::plan::Plan;
 
+/// The most milliseconds by which a broker's downtime may differ from the planned outage without
+/// being named. A broker is unfenced on one of its heartbeats, which are this far apart.
+const DOWNTIME_SLACK_MS: f64 = 2_000.0;
+
 /// Returns the sentences on what the gate costs in `incidents`, beginning with those in which it
 /// closed. The first sentence names the outage and the load.
 pub(in crate::studies::isr_cost) fn of(incidents: &[LongOutage], plan: &Plan) -> String {
@@ -22,6 +26,7 @@ pub(in crate::studies::isr_cost) fn of(incidents: &[LongOutage], plan: &Plan) ->
         sentences.extend(reads.map(|reads| long.on_reads(reads, is_first)));
         let others = long.cost(LongClient::OtherPartitions).filter(|_| is_first);
         sentences.extend(others.map(|others| on_other_partitions(others, reads)));
+        sentences.extend(long.on_downtime());
         sentences.extend(
             (is_first || long.catch_up_ms.is_none()).then(|| long.on_catching_up(replicas)),
         );
@@ -121,6 +126,17 @@ impl LongOutage {
                 "{when}, acks=1 readers wait {bound}{with} with {gate} and {without} without it."
             ),
         }
+    }
+
+    /// Names the broker's real downtime, for which the gate held the clients, if it differs from the
+    /// planned outage.
+    fn on_downtime(&self) -> Option<String> {
+        let differs = |ms: &f64| (ms - self.outage_ms as f64).abs() > DOWNTIME_SLACK_MS;
+        Some(format!(
+            "Including its start, the broker was down for {} instead of {}.",
+            seconds(self.downtime_ms.filter(differs)?),
+            set_seconds(self.outage_ms)
+        ))
     }
 
     fn on_catching_up(&self, replicas: u32) -> String {

@@ -189,6 +189,17 @@ fn a_gate_that_never_closed_costs_nothing_and_the_headline_says_what_would_close
 }
 
 #[test]
+fn a_downtime_is_named_only_if_it_differs_from_the_planned_outage() {
+    let text = |downtime_ms: f64| {
+        let mut found = measured(&plan_of(Incident::Restart, 2, 2, 20), 3.0).0;
+        found.downtime_ms = Some(downtime_ms);
+        sentences(&[found], 2, 2)
+    };
+    assert!(text(36_000.0).contains("the broker was down for 36 s instead of 20 s."));
+    assert!(!text(21_900.0).contains("was down for"));
+}
+
+#[test]
 fn a_broker_that_no_reader_waited_for_has_no_copying_rate_until_it_rejoins() {
     let restart = |speed| simulated(Incident::Restart, 20, speed, System::Ackmark).0;
     assert_eq!(restart(3.0).copy_bytes_per_s, Some(150e6));
