@@ -105,16 +105,20 @@ impl LongOutage {
     }
 
     /// Names the buffers' limit and its remedy, if that limit was the bottleneck of the followers
-    /// among `replicas`. The remedy suffices for the load before any lowering.
+    /// among `replicas`, or would be the next. The remedy suffices for the load before any lowering.
     pub(super) fn on_buffers(&self, replicas: u32) -> Option<String> {
         let connections = self.connections(replicas)?;
-        let reached = self.copy_bytes_per_s.unwrap_or(0.0).max(self.rate_bytes_per_s);
-        if reached < BOTTLENECK_FRACTION * connections.catch_up_limit()? {
+        let reached = self.copy_bytes_per_s.unwrap_or(self.rate_bytes_per_s);
+        let opening = if reached >= BOTTLENECK_FRACTION * connections.catch_up_limit()? {
+            "The limit is the TCP window"
+        } else if self.overloaded || self.exceeds_buffers(replicas) {
+            "The TCP window would not suffice either"
+        } else {
             return None;
-        }
+        };
         let load = self.lowered.map_or(self.rate_bytes_per_s, |lowered| lowered.from_bytes_per_s);
         Some(format!(
-            "The limit is the TCP window: {}; {}.",
+            "{opening}: {}; {}.",
             connections.cause()?,
             connections.remedy(HEADROOM * load)?
         ))
