@@ -49,7 +49,9 @@ pub(super) fn run_workload(workload: &str) -> Ended {
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
     let (errors, output_text) = (text(output.stderr), text(output.stdout));
     // Seen if the test fails.
-    eprintln!("the run ended with {}:\n{errors}\n{output_text}", output.status);
+    // Indented, because the test script takes a line that starts with "skipped:" for a skipped test.
+    let indented = format!("\n{errors}\n{output_text}").replace('\n', "\n  ");
+    eprintln!("the run ended with {}:{indented}", output.status);
     Ended { folder, status: output.status.code(), errors, output: output_text }
 }
 
