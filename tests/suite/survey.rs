@@ -306,7 +306,7 @@ fn a_dry_run_prints_the_plan_and_writes_nothing() {
     let output = dry_run(".");
     assert!(output.status.success(), "{output:?}");
     let plan = String::from_utf8(output.stdout).unwrap();
-    for words in ["shards per broker", "broker-3", "throughput: ", "takes 3m", "--max-write: 90"] {
+    for words in ["shards per broker", "broker-3", "throughput: ", "takes 3m", "at most 90 GB"] {
         assert!(plan.contains(words), "{words}: {plan}");
     }
     assert_eq!(dry_run("absent").status.code(), Some(2));

@@ -21,11 +21,12 @@ use self::kafka::KafkaFlags;
 use super::exit::{Exit, Failure};
 use super::waive::WaiveFlag;
 use super::{directories, print, run, say, signals};
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::results::time;
 use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::harness::runner::reason::with_sources;
+use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::studies::shared::need;
 use crate::studies::shared::request::{Options, Request, SurveyError, SurveyRun};
 use crate::studies::shared::schedule::Step;
@@ -144,11 +145,15 @@ pub(super) fn conclude(
         // then do not make the run invalid, because the verdict accounts for them.
         None if verdict == Some(need::Outcome::Fails) => Ok(Exit::Short),
         None if verdict == Some(need::Outcome::Inconclusive) => Ok(Exit::Inconclusive),
-        None if verdict.is_some() || survey.results.iter().all(RunResult::is_valid) => {
-            Ok(Exit::Done)
-        }
+        None if verdict.is_some() || survey.results.iter().all(is_usable) => Ok(Exit::Done),
         None => Ok(Exit::Invalid),
     }
+}
+
+/// Returns whether `result` is valid, or was ended by `--max-write`, of which the summary warns.
+fn is_usable(result: &RunResult) -> bool {
+    let is_capped = |cell: &Cell| cell.status_reason.as_deref() == Some(WRITE_CAP_REACHED);
+    result.is_valid() || result.cells.iter().any(is_capped)
 }
 
 /// Prints the last lines of the summary, which say where the details are. Scripts read the HTML

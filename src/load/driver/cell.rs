@@ -49,7 +49,7 @@ const START_LEAD: Duration = Duration::from_millis(250);
 const SHARE_READING_TAIL: Duration = Duration::from_millis(500);
 
 /// The interval at which a thread checks the stop flag, reports progress and retries connections.
-pub(super) const TICK: Duration = Duration::from_millis(100);
+pub(crate) const TICK: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 struct Times {

@@ -9,6 +9,7 @@ use super::plan::REPLICAS;
 use crate::analysis::statistics::chance_difference;
 use crate::analysis::statistics::median::{lower_median, median};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
+use crate::kafka::types::DurabilityMode;
 use crate::runtime::measure::environment::{OtherWork, RecordedEnvironment};
 
 /// The factor by which a short probe may overstate or understate a disk's speed. The value is a
@@ -217,6 +218,11 @@ impl Drive {
         let deep =
             self.deep_bytes_per_s.filter(|deep| SLOW_FRACTION * deep > self.fastest_bytes_per_s());
         deep.or(self.slowdown().map(|slowdown| slowdown.from_bytes_per_s)).or(speed(&self.probes))
+    }
+
+    /// Returns the median speed of the probes with the syncs of `mode`.
+    pub(crate) fn synced_speed(&self, mode: DurabilityMode) -> Option<f64> {
+        median(self.synced_bytes_per_s.get(mode.name())?.iter().copied())
     }
 
     pub(crate) fn fastest_bytes_per_s(&self) -> f64 {

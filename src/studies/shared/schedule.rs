@@ -363,12 +363,6 @@ impl Schedule {
         Some(Cost { seconds: account.unit().seconds * bytes / account.unit().bytes, bytes })
     }
 
-    /// Returns the bytes that all rounds are expected to write.
-    pub(crate) fn expected_bytes(&self) -> f64 {
-        let wanted = self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds));
-        wanted.sum::<f64>().min(self.allowed.bytes)
-    }
-
     /// Returns the bytes that the short repeats (slices) of one round write, all of which stay on
     /// the disk until the round ends.
     pub(crate) fn round_bytes(&self) -> f64 {

@@ -42,7 +42,6 @@ use crate::studies::shared::request::{
 };
 use crate::studies::shared::schedule::{Cost, Schedule, Step};
 use crate::studies::shared::stored::{Record, Survey};
-use crate::studies::shared::summary::number;
 use crate::studies::shared::workloads::{ALL_MODES, LINGER, MODES, Site};
 use crate::studies::shared::{feasible, sizing};
 
@@ -55,9 +54,6 @@ const GAVE_WAY: &str = "another program needed the free space";
 const WIND_DOWN: Duration = Duration::from_millis(800);
 /// The approximate number of probes that check the disk's speed between the steps.
 const WATCHING_PROBES: f64 = 5.0;
-/// If the expected bytes written change by more than this factor after they were announced, the
-/// user is told the new estimate. The value is a convention.
-const REANNOUNCE_FACTOR: f64 = 1.5;
 
 const KAFKA_WARM_UP: &str = " The load runs on ackmark's own brokers for comparison, and then on Kafka. \
     Kafka's warm-up, and one more comparison if both fail, take up to 5 minutes beyond the budget.";
@@ -292,7 +288,7 @@ impl Runner<'_> {
                 total.bytes + 2.0 * schedule.missing_bytes(),
             ));
         }
-        self.introduce(&self.cost(&schedule, &all));
+        self.introduce(&self.cost());
         Ok(Some(schedule))
     }
 
@@ -339,30 +335,28 @@ impl Runner<'_> {
         Schedule::new(&steps, has_rates, allowed, |step| self.steps.planner.guess(step))
     }
 
-    /// Tells the user how long `all` steps take, how much they write and how much disk space they
-    /// need.
-    fn cost(&self, schedule: &Schedule, all: &[Step]) -> String {
+    /// Tells the user how long the survey takes, and the most that it writes.
+    fn cost(&self) -> String {
         if self.request.options.goal.is_some() {
             return self.search_cost();
         }
-        let expected = self.expected_bytes(schedule);
-        let largest =
-            all.iter().map(|step| self.steps.planner.occupied_bytes(*step)).fold(0.0, f64::max);
-        let probes = WATCHING_PROBES * self.steps.planner.probe_cost().bytes;
-        let occupied = largest + schedule.round_bytes() + probes;
         let steady =
             self.steps.planner.budget.cap_for_steady_state.map_or(String::new(), |bytes| {
                 format!(" To outlast the drive's cache, steady state needs {}.", max_write(bytes))
             });
         let warm_up = self.request.options.kafka.as_ref().map_or("", |_| KAFKA_WARM_UP);
         format!(
-            "This takes {} and writes about {} GB (--max-write: {} GB), of which up to {} GB are on \
-             the disk at once.{steady}{warm_up}",
+            "This takes {} and {}.{steady}{warm_up}",
             show_duration(self.request.budget),
-            number(expected / 1e9),
-            number(self.steps.planner.budget.total.bytes / 1e9),
-            number(occupied.min(expected).min(self.steps.planner.site.free_bytes as f64) / 1e9),
+            self.write_bound(),
         )
+    }
+
+    /// Formats the most that the survey writes, which is its write cap. Any smaller number would
+    /// depend on the brokers' maximum throughput, which is not known before the survey.
+    fn write_bound(&self) -> String {
+        let gigabytes = (self.steps.planner.budget.total.bytes / 1e6).ceil() / 1e3;
+        format!("writes at most {gigabytes} GB (--max-write)")
     }
 
     /// Returns those of the run-once `steps` for which the budget has room.
@@ -379,13 +373,6 @@ impl Runner<'_> {
             self.steps.planner.guess(step).plus(self.steps.planner.probe_cost()).plus(cool_downs)
         };
         self.planned(steps).into_iter().map(cost).fold(Cost::default(), Cost::plus)
-    }
-
-    fn expected_bytes(&self, schedule: &Schedule) -> f64 {
-        let singles = self.reserved(&Step::FIRST).plus(self.reserved(&Step::LAST));
-        let probes = WATCHING_PROBES * self.steps.planner.probe_cost().bytes;
-        (schedule.expected_bytes() + singles.bytes + probes)
-            .min(self.steps.planner.budget.total.bytes)
     }
 
     fn measure(&mut self, schedule: Schedule) -> Result<(), SurveyError> {
@@ -448,6 +435,9 @@ impl Runner<'_> {
             if self.is_interrupted() {
                 break;
             }
+            if step == Step::Steady {
+                self.steps.size_steady_run()?;
+            }
             // The rounds may have written more than they were estimated to.
             while self.request.options.need.is_none()
                 && self.steps.planner.guess(step).bytes > self.steps.bytes_left()
@@ -479,22 +469,14 @@ impl Runner<'_> {
             .request
             .budget
             .saturating_sub(Duration::from_secs_f64((1.0 + DELETION_FRACTION) * last.seconds));
-        let mut announced_bytes = Some(self.expected_bytes(&schedule));
+        let mut is_calibrated = false;
         let mut turn = None;
         while let Some((round, step)) = schedule.next(self.left(end)) {
-            if step != Step::Throughput
-                && let Some(announced) = announced_bytes.take()
-            {
+            if step != Step::Throughput && !is_calibrated {
+                is_calibrated = true;
                 self.steps.calibrate();
                 schedule.revise(|step| self.steps.planner.guess(step));
                 last = self.reserved(&Step::LAST);
-                let expected = self.expected_bytes(&schedule);
-                if (expected / announced).max(announced / expected) > REANNOUNCE_FACTOR {
-                    let expected = number(expected / 1e9);
-                    (self.say)(&format!(
-                        "At the measured rates, the survey writes about {expected} GB."
-                    ));
-                }
                 continue;
             }
             let most = schedule.unit(step).bytes.max(self.steps.planner.fixed_bytes(step));

@@ -99,6 +99,11 @@ impl<'a> Planner<'a> {
         self.measured_peak.unwrap_or(self.guessed_peak)
     }
 
+    /// Raises the throughput that is assumed until it is measured to at least `bytes_per_s`.
+    pub(super) fn raise_guessed_peak(&mut self, bytes_per_s: f64) {
+        self.guessed_peak = self.guessed_peak.max(bytes_per_s);
+    }
+
     /// Returns the workload of `part`. Its rates are based on a guessed throughput until the
     /// throughput is measured.
     pub(super) fn workload(&self, part: Part, site: &Site) -> Result<Rc<Workload>, SurveyError> {

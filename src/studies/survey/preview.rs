@@ -4,7 +4,8 @@ use std::sync::atomic::AtomicBool;
 
 use serde_json::json;
 
-use super::{Runner, plan};
+use super::planner::Planner;
+use super::{Runner, WATCHING_PROBES, plan};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::results::described;
 use crate::config::units::show_size;
@@ -122,14 +123,22 @@ pub(crate) fn preview_on(
             return "a few seconds at each of several rising loads, and then long runs near the limit".to_owned();
         }
         let cost = schedule.expected(*step).unwrap_or_else(|| runner.steps.planner.guess(*step));
-        format!("{}: {:.0} s, {} GB", step.label(), cost.seconds, number(cost.bytes / 1e9))
+        // Only the user's own load is known in advance. The others depend on the throughput.
+        let bytes =
+            Step::FIRST.contains(step).then(|| format!(", about {} GB", number(cost.bytes / 1e9)));
+        format!("{}: {:.0} s{}", step.label(), cost.seconds, bytes.unwrap_or_default())
     };
+    let occupied = options.goal.is_none().then(|| {
+        let gigabytes = number(occupied_bytes(&steps.planner, &schedule, &all) / 1e9);
+        format!(" About {gigabytes} GB would then be on the disk at once.")
+    });
+    let closing = format!("{} {assumption}{}", runner.cost(), occupied.unwrap_or_default());
     let blocks = [
         Block::section("Sizes", vec![sizes]),
         Block::section("Disks", vec![Block::List(assignments)]),
         Block::section("CPUs", vec![roles(&plan, is_pinned, &topology.cores)]),
         Block::section("Measurements", vec![Block::List(all.iter().map(cost).collect())]),
-        Block::paragraph(format!("{} {assumption}", runner.cost(&schedule, &all))),
+        Block::paragraph(closing),
         Block::Warnings(warnings),
     ];
     runner.steps.planner.check_locked_memory(&all)?;
@@ -137,6 +146,13 @@ pub(crate) fn preview_on(
     runner.steps.planner.site.modes.retain(|mode| !mode.is_direct());
     all.iter().try_for_each(|step| runner.steps.planner.check(*step))?;
     Ok(document::text(&blocks, document::WIDTH))
+}
+
+/// Estimates the most space that `all` steps take at any one time.
+fn occupied_bytes(planner: &Planner<'_>, schedule: &Schedule, all: &[Step]) -> f64 {
+    let largest = all.iter().map(|step| planner.occupied_bytes(*step)).fold(0.0, f64::max);
+    let bytes = largest + schedule.round_bytes() + WATCHING_PROBES * planner.probe_cost().bytes;
+    bytes.min(planner.budget.total.bytes).min(planner.site.free_bytes as f64)
 }
 
 /// Refuses a survey that lacks permission, space or memory on this machine, before it writes.
@@ -195,7 +211,7 @@ fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
         ..Drive::default()
     };
     let sentence = format!(
-        "Nothing was written or probed: this assumes that a drive has O_DIRECT and writes {} MB/s{}.",
+        "Nothing was written or probed: the plan assumes that a drive has O_DIRECT and writes {} MB/s{}.",
         number(sharing * bytes_per_s / 1e6),
         if earlier.is_some() { ", as in the earlier survey" } else { "" },
     );

@@ -50,16 +50,14 @@ impl Runner<'_> {
                 loads + TRIALS_MAX as f64 * planner.fixed_bytes(Step::Need)
             },
         );
-        let (bytes, bound) = match in_time {
-            Some(bytes) if bytes < planner.budget.total.bytes => {
-                (bytes, "--up-to for all of --budget, after a second or two of probes")
-            }
-            _ => (planner.budget.total.bytes, "--max-write"),
-        };
+        let loads = in_time.filter(|bytes| *bytes < planner.budget.total.bytes).map(|bytes| {
+            format!(" With --up-to, its loads need no more than about {} GB.", number(bytes / 1e9))
+        });
         format!(
-            "The search takes up to {} and writes up to {} GB ({bound}).{warm_up}",
+            "The search takes up to {} and {}.{}{warm_up}",
             show_duration(self.request.budget),
-            number(bytes / 1e9),
+            self.write_bound(),
+            loads.unwrap_or_default(),
         )
     }
 

@@ -12,6 +12,7 @@ use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::runner::session::{Method, Repeats};
+use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::cost;
 use crate::studies::shared::disk_probes::SLOW_SAMPLES;
 use crate::studies::shared::findings::Findings;
@@ -45,6 +46,10 @@ const PROBE_CPU_FRACTION_MIN: f64 = 0.25;
 /// The fraction of the write cap (`--max-write`) that Kafka's warm-up may write. The runs of a
 /// verdict may use 80 % of the cap, and this is half of the remainder.
 const WARM_UP_BYTES_FRACTION: f64 = 0.1;
+/// The fraction of the write cap that no step may plan to write. Its first half allows for errors
+/// in the estimates. A long run is stopped when only the second half is left, which is for the
+/// writes that are still under way. The value is a convention.
+const RESERVE_FRACTION: f64 = 0.04;
 
 pub(super) struct Steps<'a> {
     pub(super) planner: Planner<'a>,
@@ -125,16 +130,47 @@ impl<'a> Steps<'a> {
     }
 
     fn cap_left(&self) -> f64 {
-        self.planner.budget.total.bytes - self.earlier_bytes - self.written_bytes()
+        let plannable = self.planner.budget.total.bytes - self.reserve_bytes();
+        plannable - self.earlier_bytes - self.written_bytes()
+    }
+
+    fn reserve_bytes(&self) -> f64 {
+        RESERVE_FRACTION * self.planner.budget.total.bytes
+    }
+
+    /// Makes sure that the steady-state run is not sized for too low a throughput, if no run has
+    /// measured that. It would then reach the write cap before its last measurement window.
+    pub(super) fn size_steady_run(&mut self) -> Result<(), SurveyError> {
+        if self.planner.measured_peak.is_none() {
+            self.probe_once(DurabilityMode::Fsync)?;
+            let speed = self.planner.record.drive.synced_speed(DurabilityMode::Fsync);
+            self.planner.raise_guessed_peak(speed.unwrap_or(0.0));
+        }
+        Ok(())
+    }
+
+    /// Measures the disks' speed with the syncs of `mode`, unless that is known or cannot be
+    /// afforded.
+    fn probe_once(&mut self, mode: DurabilityMode) -> Result<(), SurveyError> {
+        if self.planner.record.drive.synced_speed(mode).is_none() && self.may_probe() {
+            self.sessions.stop_clusters();
+            let Record { drive, plan, .. } = &mut self.planner.record;
+            let speed = self.probes.synced(mode, plan.partitions())?;
+            drive.synced_bytes_per_s.insert(mode.name().to_owned(), vec![speed]);
+        }
+        Ok(())
+    }
+
+    fn may_probe(&self) -> bool {
+        self.bytes_left() >= self.planner.record.drive.amplification() * self.probes.bytes_max
+            && self.planner.budget.cpu_share >= PROBE_CPU_FRACTION_MIN
     }
 
     /// Probes the drive's speed, and repeats that if it seems to have fallen.
     pub(super) fn watch_drive(&mut self) -> Result<(), SurveyError> {
         self.sessions.stop_clusters();
         for _ in 0..SLOW_SAMPLES {
-            if self.bytes_left() < self.planner.record.drive.amplification() * self.probes.bytes_max
-                || self.planner.budget.cpu_share < PROBE_CPU_FRACTION_MIN
-            {
+            if !self.may_probe() {
                 break;
             }
             let written_bytes = self.written_bytes();
@@ -327,12 +363,14 @@ impl<'a> Steps<'a> {
                 }
                 let warm_up_bytes_max =
                     Some(WARM_UP_BYTES_FRACTION * self.planner.budget.total.bytes);
+                // A short repeat cannot overshoot by much, and is counted before the next begins.
+                let is_long = method.cutoff.is_some() || part == Part::Steady;
                 let method = Method {
                     late_limit: part.late_limit(&self.planner.record),
                     p99_limit: crate::studies::shared::tail::p99_limit(&self.planner.record),
                     warm_up_bytes_max,
                     times_reads: part.is_judged() && self.planner.record.limits_reads(),
-                    write_bytes_max: part.is_judged().then(|| self.cap_left()),
+                    write_bytes_max: is_long.then(|| self.cap_left() + self.reserve_bytes() / 2.0),
                     ..method
                 };
                 let session = self.session(Workload::clone(&workload), method)?;

@@ -364,8 +364,10 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let follows_long_outage = self.method().follows_long_outage;
         let history = if follows_long_outage { None } else { outcome.history.clone() };
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
-        if measured.cut_short.is_some() && (self.method().cutoff.is_some() || follows_long_outage) {
-            slices::end_early(&mut measured, planned, self.run.is_stopped());
+        if measured.cut_short.is_some() {
+            if self.method().cutoff.is_some() || follows_long_outage {
+                slices::end_early(&mut measured, planned, self.run.is_stopped());
+            }
             if self.run.slices.as_ref().is_some_and(|slices| slices.is_capped) {
                 measured.cut_short = Some(slices::WRITE_CAP_REACHED.to_owned());
             }

@@ -32,7 +32,7 @@ use crate::load::driver::load::LoadMode;
 use crate::load::driver::mark;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
-use crate::load::driver::{Phase, Progress};
+use crate::load::driver::{Phase, Progress, TICK};
 use crate::runtime::measure::threads::Periodic;
 
 /// The minimum time for which a new topic is loaded before it is measured.
@@ -153,9 +153,10 @@ impl Cutoff {
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => false,
         };
         // `records_sent` excludes the warm-up, so extrapolate it to the whole elapsed time at the
-        // measured period's rate.
-        let sent =
-            now.records_sent as f64 * now.elapsed.div_duration_f64(measured.max(spec.warmup));
+        // measured period's rate. The load cannot be stopped again before the next tick, so count
+        // the records until then too.
+        let until_next_tick = (now.elapsed + TICK).div_duration_f64(measured.max(spec.warmup));
+        let sent = now.records_sent as f64 * until_next_tick;
         now.phase == Phase::Measuring && (is_behind || sent > self.records_max)
     }
 }

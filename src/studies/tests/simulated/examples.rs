@@ -13,6 +13,7 @@ use crate::studies::shared::judge::advice::Change;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::need::Outcome::{self, Fails, Holds, Inconclusive};
+use crate::studies::shared::schedule::Step;
 use crate::studies::shared::system::System::{self, Ackmark, Kafka};
 use crate::studies::shared::workloads::Part;
 use crate::studies::tests::{assert_golden, assert_says, unwrapped, verdict};
@@ -379,6 +380,28 @@ fn dry_runs_show_finite_plans() {
     assert_golden("dry-run-verdict", &verdict.dry_run());
     let search = Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict };
     assert_golden("dry-run-search", &search.dry_run());
+}
+
+#[test]
+fn the_dry_run_and_the_start_announce_one_bound_that_the_survey_keeps() {
+    let world = World { bytes_per_s: 4e9, cpus: 4.0, ..World::default() };
+    let plain = Case::new(world, None);
+    let verdict = case(world, Ackmark, "fsync", 5.0, None);
+    for case in [
+        Case { only: Some(Step::Steady), ..plain.clone() },
+        Case { only: Some(Step::Throughput), ..plain.clone() },
+        plain,
+        Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict.clone() },
+        verdict,
+    ] {
+        let case = case.with("--budget 1m --max-write 30.04GB");
+        let bound = "writes at most 30.04 GB";
+        assert!(unwrapped(&case.dry_run()).contains(bound), "{}", case.dry_run());
+        let Answer { said, machine, survey, .. } = case.run().unwrap();
+        assert!(said[0].contains(bound) && !survey.is_empty(), "{said:?}");
+        assert!(said[1..].iter().all(|line| !line.contains(" GB")), "{said:?}");
+        assert!(machine.state.borrow().drive.written_bytes <= 30.04e9, "{case:?}");
+    }
 }
 
 #[test]

@@ -52,6 +52,8 @@ struct Case {
     settings: BTreeMap<String, String>,
     /// Whether the steps that follow a verdict run too.
     is_whole: bool,
+    /// The one step that `--only` names.
+    only: Option<Step>,
     /// The user presses Ctrl-C at the first line of progress that contains these words.
     interrupted_at: Option<&'static str>,
     /// The work that the survey finds on the idle disk. The world must model its effect.
@@ -83,6 +85,7 @@ impl Case {
             max_write: None,
             settings,
             is_whole: true,
+            only: None,
             interrupted_at: None,
             other_work: Vec::new(),
         }
@@ -120,7 +123,7 @@ impl Case {
             budget: self.budget,
             steps: match system {
                 _ if self.goal.is_some() => vec![Step::Need],
-                None => Step::within(self.budget),
+                None => self.only.map_or_else(|| Step::within(self.budget), |step| vec![step]),
                 Some(System::Ackmark) if self.is_whole => Step::OF_NEED.into(),
                 Some(System::Ackmark) => Step::FIRST.into(),
                 Some(_) => vec![Step::Need],
