@@ -19,6 +19,7 @@ use super::workloads::Part;
 use crate::analysis::report::document::{self, Block};
 use crate::config::units::show_size;
 use crate::harness::machine::scratch;
+use crate::kafka::types::DurabilityMode;
 
 const UNEQUAL_LOADS: &str = "unequal loads";
 const ONE_SYNC: &str = "one sync";
@@ -244,7 +245,7 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
         [
             ("drive", Some(drive::heading(survey))),
             ("unsynced", speed(record.disk_speed())),
-            ("with fsync", speed(drive::synced_speed(record))),
+            ("with fsync", speed(record.drive.synced_speed(DurabilityMode::Fsync))),
             (ONE_SYNC, record.drive.sync_ms().map(|ms| number(ms) + " ms")),
             (
                 "syncs of all replicas",

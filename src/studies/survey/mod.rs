@@ -386,7 +386,8 @@ impl Runner<'_> {
         self.try_advice()?;
         self.run_once(&[Step::OtherModes])?;
         self.run_rounds(schedule)?;
-        self.run_once(&Step::LAST)
+        self.run_once(&Step::LAST)?;
+        if self.is_interrupted() { Ok(()) } else { self.steps.probe_deciding_modes() }
     }
 
     /// Tests the advice of a failed verdict (the preset `fast`, then a lighter load), until a run

@@ -66,7 +66,7 @@ impl Runner<'_> {
         self.steps.planner.check(Step::Need)?;
         self.steps.planner.check_locked_memory(&[Step::Need])?;
         self.introduce(&self.search_cost());
-        let probed_bytes = self.steps.written_bytes();
+        let mut probed_bytes = self.steps.written_bytes();
         let series = Series {
             first: Need {
                 bytes_per_s: FIRST_FRACTION * self.steps.planner.peak_bytes_per_s(),
@@ -81,10 +81,15 @@ impl Runner<'_> {
         };
         let mut rig = OwnRig { runner: self, warm_up: None, error: None };
         let found = series.run(&mut rig);
-        let OwnRig { runner: Runner { mut steps, .. }, error, .. } = rig;
+        let OwnRig { runner: Runner { mut steps, interrupt, .. }, mut error, .. } = rig;
         if let Some(mut kafka) = steps.sessions.warm.take() {
             kafka.stop_clusters();
             steps.sessions.retired.push(kafka);
+        }
+        if found.is_ok() && error.is_none() && !interrupt.load(Ordering::Relaxed) {
+            let before = steps.written_bytes();
+            error = steps.probe_deciding_modes().err();
+            probed_bytes += steps.written_bytes() - before;
         }
         let mut error = error.or(steps.delete().err());
         if matches!(found, Err(End::MaxWrite)) {
@@ -100,6 +105,7 @@ impl Runner<'_> {
         // A lack of space is no error here. It only ends the search, and the summary says so.
         error.take_if(|error| matches!(error, SurveyError::Room(_)));
         let record = &mut measured.survey.record;
+        record.drive.synced_bytes_per_s = steps.planner.record.drive.synced_bytes_per_s.clone();
         record.written_bytes = record.written_bytes.map(|bytes| bytes + probed_bytes as u64);
         if let Some(error) = &error {
             record.note_ending(&with_sources(error));

@@ -149,6 +149,13 @@ impl<'a> Steps<'a> {
         Ok(())
     }
 
+    /// Probes the disks with the syncs of each mode that decides a verdict, unless the throughput
+    /// workloads have done so. The summary compares the load with that speed.
+    pub(super) fn probe_deciding_modes(&mut self) -> Result<(), SurveyError> {
+        let modes = Part::Need.modes(self.planner.record.need.as_ref(), &self.planner.site.modes);
+        modes.into_iter().filter(|mode| mode.is_synced()).try_for_each(|mode| self.probe_once(mode))
+    }
+
     /// Measures the disks' speed with the syncs of `mode`, unless that is known or cannot be
     /// afforded.
     fn probe_once(&mut self, mode: DurabilityMode) -> Result<(), SurveyError> {

@@ -163,7 +163,7 @@ fn no_stored_survey_is_surer_in_its_summary_than_in_its_report() {
         checked += assert_same_doubts(&survey, &summary);
 
         let details = details_of(&survey);
-        let speed = details.split_once("Its own speed, for each: ").map(|(_, rest)| rest);
+        let speed = details.split_once("Its unsynced speed, for each: ").map(|(_, rest)| rest);
         if speed.is_some_and(|rest| rest.split(' ').nth(2) == Some("(?).")) {
             let text = unwrapped(&terminal_summary::render(&survey, &summary));
             let mut speeds = text.split(" of its ").skip(1);

@@ -33,8 +33,10 @@ fn a_lasting_fall_is_a_finding_and_a_dip_is_not() {
 #[test]
 fn a_synced_mode_is_set_against_a_probe_with_its_syncs() {
     let mut survey = peak(Part::PeakSynced, 3, 2e4);
+    survey.record.drive = probed(&[200.0; 2]);
+    assert!(answer(&survey).findings.peaks[0].percent_of_disk.is_none());
     survey.record.drive.synced_bytes_per_s.insert("direct-dsync".to_owned(), vec![25.6e6; 2]);
-    assert_says(&survey, &["O_DIRECT 20 (?) 80 (?)"]);
+    assert_says(&survey, &["O_DIRECT 20 (?) 80 (?)", "unsynced, roughly 77 MB/s with O_DIRECT"]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use crate::studies::shared::figure::Figure;
 use crate::studies::shared::judge::ON_DISK_FRACTION_MIN;
 use crate::studies::shared::judge::decision::Decision;
 use crate::studies::shared::judge::max_throughput::Round;
+use crate::studies::shared::judge::usage::Usage;
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::segments;
 use crate::studies::shared::stored::Survey;
@@ -76,9 +77,13 @@ impl Peak {
         let complete =
             counted_repeats(cell).filter(|(_, repeat)| repeat.status == Status::Complete);
         let rates = rounds(Some(cell), |index, repeat| Some(rate(index, repeat)));
-        let alike =
-            record.drive.synced_bytes_per_s.get(mode.name()).unwrap_or(&record.disk_bytes_per_s);
-        let disks = rounds(Some(cell), |index, _| Some(alike.get(index)? / 1e6));
+        // The earliest releases stored neither `probes` nor synced speeds, and compared every mode
+        // with their one probe.
+        let alike = match mode.is_synced() && !record.drive.probes.is_empty() {
+            true => record.drive.synced_bytes_per_s.get(mode.name()),
+            false => Some(&record.disk_bytes_per_s),
+        };
+        let disks = rounds(Some(cell), |index, _| Some(alike?.get(index)? / 1e6));
         let intakes = rounds(Some(cell), |_, repeat| Some(record.megabytes(repeat.achieved_per_s)));
         let figure = |estimate: Option<Estimate>| Some(Figure::from(estimate?.widened(drift)));
         let runs = cell.repeats.len() as f64;
@@ -117,6 +122,25 @@ impl Peak {
     pub(crate) fn typical(&self) -> Option<&(Round, Decision)> {
         let (label, _) = *self.tally().first()?;
         self.rounds.iter().rfind(|(_, decision)| decision.label == label)
+    }
+
+    /// Returns the usage of the typical round, but with the disk's mean rates over all rounds. These
+    /// correspond to the maximum, which is a mean too.
+    pub(crate) fn usage(&self) -> Option<Usage> {
+        let (typical, _) = self.typical()?;
+        let mean = |of: fn(&Usage) -> Option<f64>| {
+            let sum: Option<f64> = self.rounds.iter().map(|(round, _)| of(&round.usage)).sum();
+            Some(sum? / self.rounds.len() as f64)
+        };
+        Some(Usage {
+            drive_bytes_per_s: mean(|usage| usage.drive_bytes_per_s),
+            drive_writes_per_s: mean(|usage| usage.drive_writes_per_s),
+            drive_utilisation: mean(|usage| usage.drive_utilisation),
+            log_bytes_per_s: mean(|usage| usage.log_bytes_per_s),
+            other_write_bytes_per_s: mean(|usage| Some(usage.other_write_bytes_per_s))?,
+            sent_bytes_per_s: mean(|usage| Some(usage.sent_bytes_per_s))?,
+            ..typical.usage.clone()
+        })
     }
 }
 

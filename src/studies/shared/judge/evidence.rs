@@ -241,6 +241,7 @@ impl Evidence {
         let may_be_the_cpus = under_load.is_some() && usage.are_cpus_saturated();
         if let (Some(limit), Some(_), false) = (sustained, counted, may_be_the_cpus) {
             usage.drive_bytes_per_s_max = Some(limit.bytes_per_s);
+            usage.is_speed_unsynced = false;
         }
         let is_synced = asked_mode(&cell.factors.durability) != PageCache.name();
         let sync_ms = if is_synced { record.drive.sync_ms().unwrap_or(0.0) } else { 0.0 };

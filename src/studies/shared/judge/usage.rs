@@ -80,6 +80,9 @@ pub(crate) struct Usage {
     pub(crate) drive_utilisation: Option<f64>,
     /// The bytes per second that the slowest disk can write sequentially.
     pub(crate) drive_bytes_per_s_max: Option<f64>,
+    /// Whether `drive_bytes_per_s_max` is the speed of the probes without syncs, and not a limit
+    /// that the disk's counters showed for this load. Earlier releases did not store this.
+    pub(crate) is_speed_unsynced: bool,
     /// The number of times that each byte of a log is written, counting a journal, zero-fill and
     /// the file system's own copies.
     pub(crate) writes_per_byte: f64,
@@ -177,6 +180,7 @@ impl Usage {
             drive_bytes_per_s_max: record
                 .lasting_disk_speed()
                 .map(|speed| speed * record.copies() as f64 * record.drive.amplification()),
+            is_speed_unsynced: true,
             log_bytes_per_s: Some(given * writes_per_byte * record.copies() as f64),
             writes_per_byte,
             sent_bytes_per_s,

@@ -1,7 +1,6 @@
 //! Describes the disk without brokers: what it is, how fast it writes, and whether it slowed down.
 
-use super::{counted, system};
-use crate::analysis::statistics::median::median;
+use super::{counted, mode_label, system};
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::measure::environment::RecordedEnvironment;
 use crate::studies::shared::disk_probes::Device;
@@ -9,6 +8,7 @@ use crate::studies::shared::figure::Figure;
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::summary::{capitalised, number};
+use crate::studies::shared::workloads::ALL_MODES;
 
 pub(crate) fn environment(survey: &Survey) -> &RecordedEnvironment {
     survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)
@@ -73,9 +73,17 @@ pub(crate) fn speed_qualifier(record: &Record) -> &'static str {
     unranged.map_or("", Figure::qualifier)
 }
 
-/// Returns the bytes per second of one replica, with a sync after every MiB.
-pub(crate) fn synced_speed(record: &Record) -> Option<f64> {
-    median(record.drive.synced_bytes_per_s.get(DurabilityMode::Fsync.name())?.iter().copied())
+/// Formats the speed of the probes with the syncs of `mode`, as in `roughly 420 MB/s with fsync`.
+/// The number is multiplied by `amplification`, to compare it with the disk's counters.
+pub(crate) fn synced_speed(
+    record: &Record,
+    mode: DurabilityMode,
+    amplification: f64,
+) -> Option<String> {
+    let probes = record.drive.synced_bytes_per_s.get(mode.name())?;
+    let figure = Figure::of(&probes.iter().copied().map(Some).collect::<Vec<_>>())?;
+    let speed = megabytes(record, amplification * record.drive.synced_speed(mode)?);
+    Some(format!("{}{speed} MB/s with {}", figure.qualifier(), mode_label(mode.name())))
 }
 
 /// Formats the disk's speeds, as in `writes 1430 MB/s unsynced, 420 MB/s with fsync; one sync takes
@@ -85,15 +93,11 @@ pub(crate) fn speeds(record: &Record) -> Option<String> {
         return None;
     }
     let unsynced = speed_qualifier(record).to_owned() + &megabytes(record, record.disk_speed()?);
-    let synced =
-        synced_speed(record).map(|speed| format!(", {} MB/s with fsync", megabytes(record, speed)));
+    let synced = ALL_MODES.into_iter().filter_map(|mode| synced_speed(record, mode, 1.0));
+    let speeds: Vec<_> = [format!("{unsynced} MB/s unsynced")].into_iter().chain(synced).collect();
     let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));
     let verb = if record.devices > 1 { "writes at worst" } else { "writes" };
-    Some(format!(
-        "{verb} {unsynced} MB/s unsynced{}{}",
-        synced.unwrap_or_default(),
-        sync.unwrap_or_default()
-    ))
+    Some(format!("{verb} {}{}", speeds.join(", "), sync.unwrap_or_default()))
 }
 
 /// Names each drive that is slower than another, on a line of its own.

@@ -20,11 +20,12 @@ const INTAKE_NOTED: f64 = 1.2;
 
 const BURST: &str = "Runs of this length cannot rule out a drive's write cache, or a cloud volume's burst \
     credits, which can last over 30 minutes.";
-const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The disk's own speed \
-     is that of six sequential O_DIRECT writers of 1 MiB blocks, flush included, in the same \
-     round; where the file system has no O_DIRECT, they sync every block instead. A synced \
-     mode's percentage is relative to one writer per log that syncs every block as that mode \
-     does. Where the disk's speed varies, a mode can exceed 100 %. Each mode runs without a \
+const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The disk's unsynced \
+     speed is that of six sequential O_DIRECT writers of 1 MiB blocks, flush included; where the \
+     file system has no O_DIRECT, they sync every block instead. Its speed with a mode's syncs is \
+     that of one writer per log that syncs every block as that mode does. Each mode's percentage \
+     is relative to the speed with its own syncs, in the same round. A mode can exceed 100 % if \
+     the disk's speed varies, or if one of its syncs covers more than 1 MiB. Each mode runs without a \
      break, with retention. The page cache is written back throughout, and its time includes the \
      write-back that is left at the end; the disk is its limit if that takes a quarter of the \
      time. A thread is busy while it runs or waits for a CPU. The limit is named by the same \
@@ -131,9 +132,9 @@ fn burst(record: &Record) -> String {
 fn disk_speed(record: &Record, drift: f64) -> Option<String> {
     let each = drive::probed_megabytes(record)?.widened(drift).quantity(" MB/s");
     Some(match record.devices {
-        1 => format!("Three replicas share the disk. Its own speed, for each: {each}."),
-        2 => format!("Two replicas share a disk. The disks' own speed per replica: {each}."),
-        _ => format!("Each replica has its own disk. The slowest one's own speed: {each}."),
+        1 => format!("Three replicas share the disk. Its unsynced speed, for each: {each}."),
+        2 => format!("Two replicas share a disk. The disks' unsynced speed per replica: {each}."),
+        _ => format!("Each replica has its own disk. The slowest one's unsynced speed: {each}."),
     })
 }
 

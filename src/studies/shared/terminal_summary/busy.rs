@@ -4,16 +4,18 @@ use super::lines::{Line, stacked};
 use crate::runtime::measure::environment::OtherWork;
 use crate::studies::shared::judge::usage::Usage;
 use crate::studies::shared::judge::wait::round_trip_ns;
-use crate::studies::shared::questions::drive::speed_qualifier;
+use crate::studies::shared::questions::drive::{speed_qualifier, synced_speed};
 use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::summary::{number, percent};
+use crate::studies::shared::workloads::mode_named;
 
 /// The smallest fractions of the CPU time and of a disk's bytes that the summary lists separately.
 const CPU_FRACTION_SHOWN: f64 = 0.02;
 const DRIVE_FRACTION_SHOWN: f64 = 0.15;
 
-/// Returns the lines about `usage`. `is_rough` says that the report doubts its shares of CPU time.
-pub(super) fn lines(survey: &Survey, usage: &Usage, is_rough: bool) -> Vec<Line> {
+/// Returns the lines about the `usage` of a run in the durability mode `mode`. `is_rough` says that
+/// the report doubts its shares of CPU time.
+pub(super) fn lines(survey: &Survey, usage: &Usage, mode: &str, is_rough: bool) -> Vec<Line> {
     let doubt = if is_rough { "roughly " } else { "" };
     let record = &survey.record;
     let subject =
@@ -33,7 +35,7 @@ pub(super) fn lines(survey: &Survey, usage: &Usage, is_rough: bool) -> Vec<Line>
     if !survey.is_on_hosts() {
         return vec![
             ("CPUs", cpus(usage).map(|text| format!("{doubt}{text}"))),
-            ("Drive", drive(record, usage)),
+            ("Drive", drive(record, usage, mode)),
         ];
     }
     let brokers = usage.brokers.map(|share| {
@@ -46,7 +48,7 @@ pub(super) fn lines(survey: &Survey, usage: &Usage, is_rough: bool) -> Vec<Line>
     );
     vec![
         ("CPUs", stacked(brokers.into_iter().chain(generator))),
-        ("Drive", drive(record, usage)),
+        ("Drive", drive(record, usage, mode)),
         ("Network", Some(network)),
     ]
 }
@@ -78,12 +80,26 @@ fn cpus(usage: &Usage) -> Option<String> {
     stacked([format!("{:.0} % busy: {}", 100.0 * busy, parts.join(", "))].into_iter().chain(remark))
 }
 
-fn drive(record: &Record, usage: &Usage) -> Option<String> {
-    let megabytes = |bytes: f64| number(bytes / 1e6);
+/// Returns the bytes per second with which a run in `mode` is compared, and their description. For
+/// a mode with syncs, that is the disk's speed with the same syncs, or is labelled as unsynced.
+fn comparable_speed(record: &Record, usage: &Usage, mode: &str) -> Option<(f64, String)> {
     let speed = usage.drive_bytes_per_s_max?;
-    let most = format!("{}{}", speed_qualifier(record), megabytes(speed));
+    let words = format!("{}{} MB/s", speed_qualifier(record), number(speed / 1e6));
+    let Some(mode) = mode_named(mode).filter(|mode| mode.is_synced() && usage.is_speed_unsynced)
+    else {
+        return Some((speed, words));
+    };
+    let amplification = record.drive.amplification();
+    let synced = record.drive.synced_speed(mode);
+    let synced = synced.map(|speed| speed * record.copies() as f64 * amplification);
+    synced.zip(synced_speed(record, mode, amplification)).or(Some((speed, words + " unsynced")))
+}
+
+fn drive(record: &Record, usage: &Usage, mode: &str) -> Option<String> {
+    let megabytes = |bytes: f64| number(bytes / 1e6);
+    let (speed, most) = comparable_speed(record, usage, mode)?;
     let Some(written) = usage.drive_bytes_per_s else {
-        return Some(format!("can write {most} MB/s; its counters are not visible"));
+        return Some(format!("can write {most}; its counters are not visible"));
     };
     let copies = record.copies() as f64 * usage.writes_per_byte.max(1.0);
     let ours = (written - usage.other_write_bytes_per_s).max(0.0);
@@ -95,8 +111,8 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     };
     let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
     let other_work = record.drive.heaviest_other_work();
-    let is_shared =
-        others.max(other_work.map_or(0.0, OtherWork::bytes_per_s)) > DRIVE_FRACTION_SHOWN * speed;
+    let is_shared = others.max(other_work.map_or(0.0, OtherWork::bytes_per_s))
+        > DRIVE_FRACTION_SHOWN * usage.drive_bytes_per_s_max?;
     let share = match record.drive.limiting().and_then(|device| device.write_limits.bytes_per_s) {
         Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
             format!("of the {} MB/s allowed", megabytes(limit))
@@ -104,11 +120,11 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         // The probes measured only what other processes left over, so do not show that as the
         // disk's speed.
         _ if is_shared => "MB/s".to_owned(),
-        // Burst credit or a deep queue can make the load faster than the probes.
+        // Burst credit, a deep queue or fewer syncs can make the load faster than the probes.
         _ if logs > speed && megabytes(logs) != megabytes(speed) => {
-            format!("MB/s (probes reached {most} MB/s)")
+            format!("MB/s (probes reached {most})")
         }
-        _ => format!("of its {most} MB/s"),
+        _ => format!("of its {most}"),
     };
     let mut parts = vec![format!("{subject} {} {share}", megabytes(logs))];
     if logs < sent / 2.0 {

@@ -39,7 +39,8 @@ pub(super) fn answer(
     top.extend(
         capacity.plateau.iter().map(|found| Block::Paragraph(plateau(found, held.is_some()))),
     );
-    let tested = lines::tested(survey, need, need.durability.first().map_or("", String::as_str));
+    let mode = need.durability.first().map_or("", String::as_str);
+    let tested = lines::tested(survey, need, mode);
     let mut lines = vec![(
         "Tested",
         Some(format!("{tested}, at {}", counted(capacity.by_load().len(), "load"))),
@@ -60,7 +61,7 @@ pub(super) fn answer(
             trial
                 .explanation
                 .iter()
-                .flat_map(|explanation| busy::lines(survey, &explanation.usage, false)),
+                .flat_map(|explanation| busy::lines(survey, &explanation.usage, mode, false)),
         );
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());

@@ -33,10 +33,10 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         tested.push("O_DIRECT is used with O_DSYNC, which syncs each write".to_owned());
     }
     let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings))];
-    match findings.peak(Fsync).and_then(|peak| Some((peak, peak.typical()?))) {
-        Some((peak, (round, _))) => {
+    match findings.peak(Fsync).and_then(|peak| Some((peak, peak.usage()?))) {
+        Some((peak, usage)) => {
             let is_rough = throughput::doubts_cpu_time(peak, findings.drift);
-            lines.extend(busy::lines(survey, &round.usage, is_rough));
+            lines.extend(busy::lines(survey, &usage, Fsync.name(), is_rough));
         }
         None => lines.push(("Drive", drive::speeds(&survey.record))),
     }

@@ -43,7 +43,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     if let Some(explanation) = explanation {
         lines.push(("Limit", explanation.limit_words.clone()));
         lines.push(("Delay", run.and_then(|run| delay::line(&survey.record, need, run))));
-        lines.extend(busy::lines(survey, &explanation.usage, false));
+        lines.extend(busy::lines(survey, &explanation.usage, &mode.durability, false));
     }
     lines.extend(lines::problems(survey, need, run, None, explanation));
     if let (Some(sign), Some(run)) = (survey.record.stop(), run)

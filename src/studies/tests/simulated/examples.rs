@@ -14,9 +14,12 @@ use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::need::Outcome::{self, Fails, Holds, Inconclusive};
 use crate::studies::shared::schedule::Step;
+use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System::{self, Ackmark, Kafka};
 use crate::studies::shared::workloads::Part;
-use crate::studies::tests::{assert_golden, assert_says, unwrapped, verdict};
+use crate::studies::tests::{
+    assert_golden, assert_says, details_of, printed_summary, unwrapped, verdict,
+};
 
 pub(super) fn case(
     world: World,
@@ -402,6 +405,33 @@ fn the_dry_run_and_the_start_announce_one_bound_that_the_survey_keeps() {
         assert!(said[1..].iter().all(|line| !line.contains(" GB")), "{said:?}");
         assert!(machine.state.borrow().drive.written_bytes <= 30.04e9, "{case:?}");
     }
+}
+
+#[test]
+fn the_summary_and_the_report_compare_a_mode_with_the_disk_under_the_same_syncs() {
+    let world = World { bytes_per_s: 2e9, sync_s: 0.02, cpus: 4.0, ..World::default() };
+    let verdict = |system| case(world, system, "fsync", 2.0, None).with("--budget 1m");
+    for case in [
+        Case { only: Some(Step::Throughput), ..Case::new(world, None).with("--budget 30s") },
+        verdict(Ackmark),
+        verdict(Kafka),
+        Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict(Ackmark) },
+    ] {
+        let Answer { mut survey, printed, .. } = case.run().unwrap();
+        let drive = &survey.record.drive;
+        let [synced, unsynced] = [drive.synced_speed(DurabilityMode::Fsync), drive.bytes_per_s()]
+            .map(|speed| 3.0 * speed.unwrap() / 1e6);
+        assert!(synced < unsynced / 2.0, "{synced} {unsynced}");
+        let words = format!("{} MB/s with fsync", number(synced));
+        assert!(unwrapped(&printed).contains(&words), "{words}\n{printed}");
+        assert!(case.need.is_some() || details_of(&survey).contains(&words), "{words}");
+
+        survey.record.drive.synced_bytes_per_s.clear();
+        assert!(unwrapped(&printed_summary(&survey)).contains(" MB/s unsynced"), "{printed}");
+    }
+    let cached = case(world, Ackmark, "page-cache", 2.0, None).with("--budget 1m").run().unwrap();
+    let text = unwrapped(&cached.printed);
+    assert!(text.contains(" of its ") && !text.contains("MB/s with fsync"), "{text}");
 }
 
 #[test]
