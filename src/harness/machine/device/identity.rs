@@ -39,7 +39,8 @@ impl DiskIdentity {
         };
         let Some(sensors) = Sensors::of(sysfs, node) else { return named };
         let pool = sysfs.pool(node);
-        let is_stacked = !facts.below.is_empty() || pool.devices.len() > 1;
+        let disks = sensors.disk_names();
+        let is_stacked = disks != [sensors.name()];
         let mut layers = pool.devices.iter().flat_map(|whole| sysfs.layers(whole));
         let of_root = root.and_then(|root| Sensors::of(sysfs, root));
         let mut numa_nodes: Vec<usize> =
@@ -47,7 +48,7 @@ impl DiskIdentity {
         numa_nodes.sort_unstable();
         numa_nodes.dedup();
         DiskIdentity {
-            members: if is_stacked { sensors.drive_names() } else { Vec::new() },
+            members: if is_stacked { disks } else { Vec::new() },
             capacity_bytes: sensors.capacity_bytes(),
             is_encrypted: layers.any(|layer| encrypts(&layer)),
             holds_root: of_root.is_some_and(|root| {
@@ -170,6 +171,39 @@ class/block/dm-2/dm/uuid = CRYPT-INTEGRITY-checked";
                 DiskIdentity::of_node(sysfs, &sysfs.by_name(name).unwrap(), root.as_deref());
             let disk = DiskIdentity { mount_point: Some("/data".to_owned()), ..found };
             assert_eq!((&disk.numa_nodes[..], disk.describe().as_str()), (numa_nodes, description));
+        }
+    }
+
+    /// An array of two NVMe disks with one and two paths, and a volume on a SAN disk with two.
+    const MULTIPATH: &str = "\
+class/block/md0/slaves/nvme0n1 = member
+class/block/md0/slaves/nvme1n1 = member
+class/block/nvme0n1/size = 1000000000
+class/block/nvme0c0n1/size = 1000000000
+class/block/nvme1n1/size = 1000000000
+class/block/nvme1c1n1/size = 1000000000
+class/block/nvme1c2n1/size = 1000000000
+class/block/dm-1/slaves/dm-0 = member
+class/block/dm-0/dm/uuid = mpath-3600a
+class/block/dm-0/size = 1000000000
+class/block/dm-0/slaves/sda = member
+class/block/dm-0/slaves/sdb = member
+class/block/sda/size = 1000000000
+class/block/sdb/size = 1000000000";
+
+    #[test]
+    fn a_disk_with_several_paths_counts_once_under_its_name_in_dev() {
+        let tree = sysfs_tree(MULTIPATH);
+        let sysfs = Sysfs(tree.path());
+        for (name, members, gigabytes) in [
+            ("md0", "nvme0n1 nvme1n1", 1024),
+            ("nvme1n1", "", 512),
+            ("dm-0", "", 512),
+            ("dm-1", "dm-0", 512),
+        ] {
+            let disk = DiskIdentity::of_node(sysfs, &sysfs.by_name(name).unwrap(), None);
+            assert_eq!(disk.members.join(" "), members, "{name}");
+            assert_eq!(disk.capacity_bytes, Some(gigabytes * 1_000_000_000), "{name}");
         }
     }
 

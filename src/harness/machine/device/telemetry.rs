@@ -20,8 +20,11 @@ pub(crate) struct Sensors {
     pool: Pool,
     /// The sysfs directories whose `stat` files count the requests to the file system's devices.
     paths: Vec<PathBuf>,
-    /// The sysfs directories of the physical disks at the bottom of the device stack.
+    /// The sysfs directories at the bottom of the device stack, whose counters are read. A
+    /// multipath disk has one for each path.
     drives: Vec<PathBuf>,
+    /// The sysfs directories of the physical disks, each once.
+    disks: Vec<PathBuf>,
 }
 
 /// One sample of a device's cumulative counters since boot, and of its health.
@@ -65,6 +68,7 @@ impl Sensors {
             name: file_name(&whole_device(node).0),
             paths: sysfs.pool_paths(&pool),
             drives: sysfs.pool_drives(&pool)?.into_iter().collect(),
+            disks: sysfs.pool_disks(&pool).into_iter().collect(),
             pool,
         })
     }
@@ -108,17 +112,16 @@ impl Sensors {
         volumes.map(|volume| (volume, self.pool.redundancy)).collect()
     }
 
-    pub(in crate::harness::machine) fn drive_names(&self) -> Vec<String> {
-        self.drives.iter().map(|drive| file_name(drive)).collect()
+    /// Returns the names that the physical disks have in `/dev`.
+    pub(in crate::harness::machine) fn disk_names(&self) -> Vec<String> {
+        self.disks.iter().map(|disk| file_name(disk)).collect()
     }
 
     /// Returns the capacity of the underlying disks, in bytes. A small volume reports its disks'
     /// full size, because the size of a disk's write cache depends on that.
     pub(crate) fn capacity_bytes(&self) -> Option<u64> {
         let size = |node: &PathBuf| Some(text::read_number(node.join("size"))? * SECTOR_BYTES);
-        let is_stacked = self.drives.iter().any(|drive| !self.paths.contains(drive));
-        let devices = if is_stacked { &self.drives } else { &self.pool.devices };
-        devices.iter().map(size).sum()
+        self.disks.iter().map(size).sum()
     }
 
     /// Samples the counters, or returns `None` if the kernel keeps no statistics. With
@@ -279,8 +282,13 @@ mod tests {
         for (iostats, flushes) in [("1", Some(7)), ("0", None)] {
             let (whole, drive) = (device("dm-0", "0"), device("nvme0n1", iostats));
             let pool = Pool { devices: vec![whole.clone()], redundancy: Redundancy::NONE };
-            let sensors =
-                Sensors { name: String::new(), pool, paths: vec![whole], drives: vec![drive] };
+            let sensors = Sensors {
+                name: String::new(),
+                pool,
+                paths: vec![whole],
+                drives: vec![drive],
+                disks: Vec::new(),
+            };
             assert_eq!(sensors.read(false).and_then(|reading| reading.flushes), flushes);
         }
     }

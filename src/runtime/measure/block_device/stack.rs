@@ -105,6 +105,21 @@ impl Sysfs<'_> {
         Some(drives)
     }
 
+    /// Returns the disks under `pool` as they appear in `/dev`. Unlike in [`Sysfs::pool_drives`], a
+    /// disk with several paths (NVMe or device-mapper multipath) is one device.
+    pub(crate) fn pool_disks(self, pool: &Pool) -> BTreeSet<PathBuf> {
+        pool.devices.iter().flat_map(|whole| self.disks(whole)).collect()
+    }
+
+    fn disks(self, whole: &Path) -> Vec<PathBuf> {
+        let is_multipath = read(whole.join("dm/uuid")).is_some_and(|id| id.starts_with("mpath-"));
+        let below = self.below(whole);
+        if is_multipath || below.is_empty() {
+            return vec![whole.to_owned()];
+        }
+        below.iter().flat_map(|member| self.disks(member)).collect()
+    }
+
     /// Returns the devices of the file system that is mounted from `node`.
     pub(crate) fn pool(self, node: &Path) -> Pool {
         let single = || Pool { devices: vec![whole_device(node).0], redundancy: Redundancy::NONE };

@@ -55,7 +55,7 @@ impl Directory {
             free_bytes: status.map_or(0, |status| status.free_bytes),
             total_bytes: status.map_or(0, |status| status.total_bytes),
             device: sensors.as_ref().map(Sensors::name),
-            drives: sensors.as_ref().map(Sensors::drive_names).unwrap_or_default(),
+            drives: sensors.as_ref().map(Sensors::disk_names).unwrap_or_default(),
             write_limits: WriteLimits::below(folder),
             ..Directory::default()
         }
