@@ -21,6 +21,7 @@ mod examples;
 mod exit;
 mod fetch_kafka;
 mod gate;
+mod heartbeat;
 mod help;
 mod input;
 mod isr_cost;
@@ -291,6 +292,7 @@ pub fn main() -> ExitCode {
 fn say(text: &str) {
     // If standard error cannot be written, there is nowhere to report that.
     let _ = writeln!(io::stderr(), "{text}");
+    heartbeat::note_message();
 }
 
 /// Prints `text` on standard output. A closed pipe (`| head`) or a terminal that hung up is not an

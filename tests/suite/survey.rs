@@ -21,6 +21,10 @@ pub fn is_after_first_round(progress: &str) -> bool {
     progress.contains(" left] ") && !progress.contains("round 1:")
 }
 
+fn is_heartbeat(line: &str) -> bool {
+    line.ends_with(" elapsed] still running")
+}
+
 #[test]
 fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let root = tempfile::tempdir().unwrap();
@@ -49,7 +53,8 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     }
     let output = process.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(130), "{said:?}");
-    assert!(said[0].starts_with("This takes 10m and writes"), "{said:?}");
+    said.retain(|line| !is_heartbeat(line));
+    assert!(said[0].starts_with("This takes 10m and writes at most 4 GB"), "{said:?}");
     assert!(directories.iter().all(|directory| fs::read_dir(directory).unwrap().count() == 0));
 
     let stored = |name: &str| {
@@ -96,8 +101,8 @@ fn a_small_cap_on_writes_shortens_the_runs_at_earlier_rates() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let mut said = String::new();
-    BufReader::new(process.stderr.as_mut().unwrap()).read_line(&mut said).unwrap();
+    let lines = BufReader::new(process.stderr.as_mut().unwrap()).lines();
+    let said = lines.map(Result::unwrap).find(|line| !is_heartbeat(line)).unwrap();
     kill_process(Pid::from_child(&process), Signal::INT).unwrap();
     process.wait_with_output().unwrap();
     assert!(said.starts_with("This takes 55s"), "{said}");

@@ -36,6 +36,7 @@ use self::sharing::ShareFlags;
 use self::topic::TopicFlags;
 use super::connection::AccessArguments;
 use super::exit::{Exit, Failure};
+use super::heartbeat::Heartbeat;
 use super::live::LiveArguments;
 use super::survey::flags::{self, NeedFlags};
 use super::survey::producer_file;
@@ -139,6 +140,7 @@ pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
             super::say(&not_deleted(&name, "interrupted twice"));
         }
     })?;
+    let _heartbeat = (!arguments.dry_run).then(Heartbeat::start).transpose()?;
     let start = if arguments.workload.is_some() { Live::start } else { Live::start_for_verdict };
     let show = |workload: &Workload| {
         arguments.live.start_with(workload, start).map_err(|failure| match failure.exit {

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 pub use self::arguments::IsrCostArguments;
 use super::compare::{Common, print_json};
 use super::exit::{Exit, Failure};
+use super::heartbeat::Heartbeat;
 use super::report::deliver;
 use super::survey::{failure, nothing_measured};
 use super::{directories, print, say, signals};
@@ -39,6 +40,7 @@ pub fn run(arguments: &IsrCostArguments) -> Result<Exit, Failure> {
         print(&run::preview(&request, &job).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
+    let _heartbeat = Heartbeat::start()?;
     journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());

@@ -19,6 +19,7 @@ use clap::Args;
 use self::flags::{NeedFlags, TuningFlags};
 use self::kafka::KafkaFlags;
 use super::exit::{Exit, Failure};
+use super::heartbeat::Heartbeat;
 use super::waive::WaiveFlag;
 use super::{directories, print, run, say, signals};
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -101,6 +102,7 @@ pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
         print(&survey::preview::preview(&request).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
+    let _heartbeat = Heartbeat::start()?;
     journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
