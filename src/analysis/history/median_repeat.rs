@@ -44,13 +44,17 @@ pub(super) fn of(
     for endpoint in [Endpoint::Acknowledged, Endpoint::Consumed] {
         let blocks = Blocks::new(&per_repeat(cell, endpoint)?);
         let all: Vec<usize> = (0..blocks.len()).collect();
+        if all.len() < REPEATS_MIN {
+            continue;
+        }
         for percentile in supported_percentiles(blocks.event_count()) {
             let metric = Metric::Latency(endpoint, percentile);
+            if !metric.is_tail() {
+                continue;
+            }
             let value = |picks: &[usize]| Some(blocks.quantile(percentile.quantile, picks)? as f64);
             let typical = median(all.iter().filter_map(|repeat| value(&[*repeat])));
             if let Some((typical, pooled)) = typical.zip(value(&all))
-                && metric.is_tail()
-                && all.len() >= REPEATS_MIN
                 && pooled > 0.0
             {
                 let ratio = typical / pooled;
