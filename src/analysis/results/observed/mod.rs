@@ -217,8 +217,8 @@ impl Context<'_> {
     }
 }
 
-/// Adds the observations to `cell`, and updates its warnings, system
-/// name, guarantee and status accordingly. `evidence` has one entry for each of `repeats`.
+/// Adds the observations to `cell`, and updates its warnings, system name, guarantee and status
+/// accordingly. `evidence` has one entry for each of `repeats`.
 pub(crate) fn apply(
     workload: &Workload,
     cell: &mut Cell,
