@@ -3,8 +3,8 @@
 //! `OUT/WORKLOAD/TIME`.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
@@ -30,9 +30,9 @@ pub(crate) static RECORD_FILE: RecordFile = RecordFile {
     name: "isr-cost.json",
     version_key: "isr_cost_version",
     version: VERSION,
+    // The file normally has about 30 kB.
+    bytes_max: 16 << 20,
 };
-/// The most bytes that are read from `isr-cost.json`, which normally has about 30 kB.
-const RECORD_BYTES_MAX: u64 = 16 << 20;
 pub(crate) const VERSION: u32 = 1;
 
 /// What the min-ISR gate and the wait for the controller add to latency.
@@ -181,10 +181,8 @@ impl Record {
         struct Versioned {
             isr_cost_version: u32,
         }
-        let (of, file) = (&RECORD_FILE, RECORD_FILE.path(path));
-        let text = fs::File::open(&file)
-            .and_then(|opened| io::read_to_string(io::Read::take(opened, RECORD_BYTES_MAX)))
-            .map_err(|source| ReadError::Io { of, file: file.clone(), source })?;
+        let of = &RECORD_FILE;
+        let (file, text) = of.read(path)?;
         let malformed = |source| ReadError::Format { of, file: file.clone(), source };
         match serde_json::from_str::<Versioned>(&text).map_err(malformed)?.isr_cost_version {
             VERSION => {

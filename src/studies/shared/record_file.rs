@@ -1,7 +1,8 @@
 //! Locates the JSON file in which a survey or an `isr-cost` run is stored, and says why it cannot be
 //! read.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use crate::analysis::results::folder::LoadError;
@@ -17,6 +18,8 @@ pub(crate) struct RecordFile {
     pub(crate) version_key: &'static str,
     /// The only version of the format that this release reads.
     pub(crate) version: u32,
+    /// The most bytes that are read from the file.
+    pub(crate) bytes_max: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -45,5 +48,14 @@ impl RecordFile {
     /// Returns the path of this file, given either that path or the file's folder.
     pub(crate) fn path(&self, path: &Path) -> PathBuf {
         if path.is_dir() { path.join(self.name) } else { path.to_owned() }
+    }
+
+    /// Returns the path and the text of this file, given either that path or the file's folder.
+    pub(crate) fn read(&'static self, path: &Path) -> Result<(PathBuf, String), ReadError> {
+        let file = self.path(path);
+        match File::open(&file).and_then(|opened| io::read_to_string(opened.take(self.bytes_max))) {
+            Ok(text) => Ok((file, text)),
+            Err(source) => Err(ReadError::Io { of: self, file, source }),
+        }
     }
 }

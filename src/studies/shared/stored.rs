@@ -2,8 +2,8 @@
 //! workload files. The results are ordinary result folders in `OUT/WORKLOAD/TIME`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
@@ -43,11 +43,11 @@ pub(crate) static RECORD_FILE: RecordFile = RecordFile {
     name: "survey.json",
     version_key: "survey_version",
     version: VERSION,
+    bytes_max: 64 << 20,
 };
 /// The file for the result of the load that failed in a capacity search. That result is kept out of
 /// `OUT/WORKLOAD`, so that trends do not include it.
 const FAILING_RUN_FILE: &str = "failing-run.json";
-const RECORD_BYTES_MAX: u64 = 64 << 20;
 const VERSION: u32 = 1;
 
 /// The result of a survey, a verdict or a capacity search. `summary` has the answers, and the other
@@ -367,10 +367,8 @@ impl Record {
     }
 
     pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
-        let (of, file) = (&RECORD_FILE, RECORD_FILE.path(path));
-        let text = fs::File::open(&file)
-            .and_then(|opened| io::read_to_string(io::Read::take(opened, RECORD_BYTES_MAX)))
-            .map_err(|source| ReadError::Io { of, file: file.clone(), source })?;
+        let of = &RECORD_FILE;
+        let (file, text) = of.read(path)?;
         match serde_json::from_str::<Record>(&text) {
             Ok(record) if record.survey_version == VERSION => Ok(record),
             Ok(record) => Err(ReadError::Version { of, file, found: record.survey_version }),
