@@ -113,6 +113,15 @@ impl PatternFile {
         Ok(WriteTime { write, sync: clock::now().since(written) })
     }
 
+    /// Preallocates another `bytes` at the end of the file, and continues writing there.
+    pub(in crate::harness::machine) fn extend(&mut self, bytes: u64) -> io::Result<()> {
+        self.position = self.pattern.file_bytes;
+        self.pattern.file_bytes += bytes;
+        // Preallocation is only an optimisation, so its failure is ignored.
+        let _ = system_calls::reserve(&self.file, self.pattern.file_bytes);
+        self.file.set_len(self.pattern.file_bytes)
+    }
+
     /// Appends `length` bytes in pieces of at most the pattern's write size, and then syncs if the
     /// mode requires that.
     pub(crate) fn append(&mut self, length: u64) -> io::Result<()> {

@@ -15,9 +15,8 @@ use crate::kafka::types::{DurabilityMode, Preparation};
 use crate::runtime::engine::affinity;
 use crate::runtime::measure::threads;
 
-/// The largest size of a writer's file, in bytes. In a mode without syncs, a writer that reaches
-/// the end of its file continues at the start.
-const FILE_BYTES_MAX: u64 = 128 << 20;
+/// The most bytes of a writer's file that are preallocated at a time.
+const EXTENT_BYTES_MAX: u64 = 128 << 20;
 
 /// The parameters of the throughput probe, whose writers each append to their own file as fast as
 /// they can.
@@ -41,6 +40,16 @@ pub(crate) struct Written {
     pub(crate) bytes: u64,
 }
 
+/// One writer's file, and its limits in bytes.
+struct Writer {
+    file: PatternFile,
+    /// The file's initial size, and the amount by which it grows.
+    extent_bytes: u64,
+    /// The size up to which the file may grow.
+    room_bytes: u64,
+    bytes_max: u64,
+}
+
 impl Sequential {
     /// Runs the probe with one replica in each of `folders`, and returns one result for each.
     /// Replicas on the same file system each get an equal part of its throughput. The files are not
@@ -55,8 +64,8 @@ impl Sequential {
         let mut devices: BTreeMap<u64, Vec<(u64, Duration)>> = BTreeMap::new();
         thread::scope(|scope| {
             let mut writers = Vec::new();
-            for (device, (file, bytes_max)) in files {
-                let write = move || self.write(file, bytes_max, started);
+            for (device, writer) in files {
+                let write = move || self.write(writer, started);
                 writers.push((device, threads::start_in(scope, "disk probe", write)?));
             }
             for (device, writer) in writers {
@@ -76,15 +85,14 @@ impl Sequential {
         folders.iter().map(of_replica).collect()
     }
 
-    /// Creates a writer's file in `folder`, and returns it with the most bytes that the writer may
-    /// write.
-    fn create(&self, folder: &Path) -> io::Result<(PatternFile, u64)> {
+    /// Creates a writer with its file in `folder`.
+    fn create(&self, folder: &Path) -> io::Result<Writer> {
         let free =
             system_calls::file_system_status(folder).map_or(u64::MAX, |status| status.free_bytes);
         let [room, share] =
             [free / 32, self.bytes_max].map(|bytes| bytes / self.writers_per_replica);
         let file_bytes =
-            room.min(share).clamp(1, FILE_BYTES_MAX).next_multiple_of(self.write_bytes);
+            room.min(share).clamp(1, EXTENT_BYTES_MAX).next_multiple_of(self.write_bytes);
         let file = PatternFile::create(Pattern {
             path: folder.join(uuid::Uuid::new_v4().to_string()),
             mode: self.mode,
@@ -92,22 +100,25 @@ impl Sequential {
             write_bytes: self.write_bytes as usize,
             file_bytes,
         })?;
-        // In a syncing mode, stop at the end of the file. Syncing an overwrite is cheaper, and a
-        // real log never overwrites.
-        Ok((file, if self.mode.is_synced() { share.min(file_bytes) } else { share }))
+        let bytes_max = if self.mode.is_synced() { share.min(file_bytes) } else { share };
+        Ok(Writer { file, extent_bytes: file_bytes, room_bytes: room, bytes_max })
     }
 
-    fn write(
-        &self,
-        mut file: PatternFile,
-        bytes_max: u64,
-        started: Instant,
-    ) -> io::Result<(u64, Duration)> {
+    /// Writes until the probe ends, and returns the bytes and the time.
+    ///
+    /// A real log never overwrites, and overwrites can be much faster. A writer with syncs
+    /// therefore stops at the end of its file. One without extends the file, and starts over only
+    /// if there is no room for that.
+    fn write(&self, writer: Writer, started: Instant) -> io::Result<(u64, Duration)> {
+        let Writer { mut file, extent_bytes, room_bytes, bytes_max } = writer;
         affinity::spread_if_isolated();
         let mut bytes = 0;
         while bytes == 0
             || (started.elapsed() < self.length && bytes + self.write_bytes <= bytes_max)
         {
+            if bytes > 0 && bytes % extent_bytes == 0 && bytes + extent_bytes <= room_bytes {
+                file.extend(extent_bytes)?;
+            }
             file.write_next()?;
             bytes += self.write_bytes;
         }
@@ -121,6 +132,27 @@ impl Sequential {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_writer_without_syncs_overwrites_only_for_lack_of_room() {
+        for (room_bytes, file_bytes) in [(1 << 20, 8 * 4096), (5 * 4096, 4 * 4096)] {
+            let root = tempfile::tempdir().expect("a folder");
+            let probe = Sequential {
+                mode: DurabilityMode::PageCache,
+                writers_per_replica: 1,
+                write_bytes: 4096,
+                length: Duration::from_secs(600),
+                bytes_max: 2 * 4096,
+            };
+            let first = probe.create(root.path()).expect("room");
+            let writer = Writer { room_bytes, bytes_max: 8 * 4096, ..first };
+            assert_eq!(probe.write(writer, Instant::now()).expect("room").0, 8 * 4096);
+            let file = root.path().read_dir().unwrap().next().unwrap().unwrap();
+            let stored = std::fs::read(file.path()).unwrap();
+            assert_eq!(stored.len(), file_bytes);
+            assert!(stored.chunks(4096).all(|block| block.iter().any(|byte| *byte != 0)));
+        }
+    }
 
     #[test]
     fn the_size_ends_a_probe_before_its_time() {
