@@ -160,6 +160,8 @@ fn a_restart_with_two_replicas_holds_readers_only_with_the_gate() {
     let [writes, reads] =
         [0, 1].map(|client| ["with_ms", "without_ms"].map(|key| waits(client, key)));
     assert_eq!([writes, reads], [[false, false], [true, false]], "{restart}");
+    let other_partitions = ["with_ms", "without_ms"].map(|key| waits(4, key));
+    assert_eq!(other_partitions, [true, false], "{restart}");
     assert!(restart["gate_costs"][1]["controller_ms"].as_f64() > Some(0.0), "{restart}");
 
     // The outage is shorter than the lag limit, so the slow broker stays in the ISRs.

@@ -134,6 +134,28 @@ impl LightClient<'_> {
         })
     }
 
+    /// Writes to both `topics` without a pause while `is_busy` holds, and returns the longest wait
+    /// of the second topic's records.
+    pub(super) fn produce_busily(
+        self,
+        topics: [&str; 2],
+        is_busy: impl Fn() -> bool,
+    ) -> Option<Range<u64>> {
+        let (mut connection, mut waits) = (None, RecordWaits::new());
+        while !self.is_over.load(Ordering::Relaxed) {
+            let oldest_ns = clock::now().0;
+            let mut streams = topics.map(|topic| Stream { topic, oldest_ns, waits: Vec::new() });
+            // Without a stream, the call only keeps the connection ready.
+            let due = if is_busy() { &mut streams[..] } else { &mut [] };
+            let is_served = self.with(topics[0], &mut connection, |it| self.send(it, due));
+            if due.is_empty() || is_served.is_none() {
+                thread::sleep(INTERVAL);
+            }
+            waits.append(&mut streams[1].waits);
+        }
+        waits.into_iter().max_by_key(|wait| wait.end - wait.start)
+    }
+
     /// Sends one request with the due records of all `streams`. The request counts as served if
     /// the leader acknowledged every batch.
     fn send(

@@ -10,6 +10,7 @@ mod restart;
 
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 use self::course::{Course, Ending, Sample};
 use self::light_clients::LightClient;
 pub(super) use self::restart::start_ahead;
-use crate::config::workload::{Fault, Role, Target, Workload};
+use crate::config::workload::{Fault, FaultKind, Role, Target, Workload};
 use crate::harness::runner::inject::LoadOutcome;
 use crate::harness::runner::run::RunError;
 use crate::kafka::types::{BrokerId, PartitionId};
@@ -44,6 +45,14 @@ const ON_TIME: Duration = Duration::from_millis(500);
 /// The time before the load's planned end at which it is stopped in any case. A load that reached
 /// its end would go on to wait for its readers.
 const STOP_LEAD: Duration = Duration::from_millis(300);
+/// The number of producers that write without a pause while a broker shuts down. A request holds
+/// its connection only if it is unreplicated at the instant when the ISR shrinks. That is usual for
+/// a busy producer, whereas a light one would wait for the whole outage or not at all, by chance.
+const BUSY_PRODUCERS: usize = 8;
+/// The time for which the busy producers write before the signal, and after the ISRs have shrunk.
+const BUSY_MARGIN: Duration = Duration::from_millis(100);
+/// The time after the signal at which they stop even if the ISRs have not shrunk.
+const BUSY_MAX: Duration = Duration::from_secs(3);
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 
 /// The cell, and the reasons for which its load may have to stop early.
@@ -78,6 +87,13 @@ pub(super) fn place_leaders(spec: &mut CellSpec, faults: &[Fault]) {
     }
 }
 
+/// Returns the period in which the busy producers write, for a broker that is told to stop at
+/// `signal_at`.
+fn busy_period(signal_at: Duration, shrunk_at: Option<Duration>) -> Range<Duration> {
+    let end = shrunk_at.map_or(Duration::MAX, |at| at + BUSY_MARGIN).min(signal_at + BUSY_MAX);
+    signal_at.saturating_sub(BUSY_MARGIN)..end
+}
+
 impl LongOutage<'_> {
     /// Calls `drive`, which must run the load with its faults until the flag that it gets is set.
     pub(super) fn beside(
@@ -86,6 +102,7 @@ impl LongOutage<'_> {
     ) -> Result<LoadOutcome, RunError> {
         let [gated, other, separate] = &self.create_light_topics()?;
         let (halt, is_over) = (&AtomicBool::new(false), &AtomicBool::new(false));
+        let shrunk_at = &OnceLock::new();
         let (bootstrap, request_timeout) = (self.bootstrap, self.spec.request_timeout);
         thread::scope(|scope| {
             let _ending = SetOnDrop(is_over);
@@ -101,7 +118,22 @@ impl LongOutage<'_> {
             };
             let clients = (0..self.light_partitions()).map(PartitionId).map(start_clients);
             let clients: Vec<_> = clients.collect::<Result<_, _>>().map_err(RunError::Thread)?;
-            let watch = threads::start_in(scope, "outage watch", || self.watch(halt, is_over));
+            let start_busy = |signal_at: Duration| {
+                // The broker that stops leads the first partition, so another leads the last.
+                let partition = PartitionId(self.light_partitions() - 1);
+                let client = LightClient { bootstrap, partition, request_timeout, is_over };
+                let is_busy = move || {
+                    let at = clock::now().since(self.controls.tap.measured_from());
+                    busy_period(signal_at, shrunk_at.get().copied()).contains(&at)
+                };
+                let produce = move || client.produce_busily([gated, other], is_busy);
+                threads::start_in(scope, "busy producer", produce)
+            };
+            let stops = self.workload.faults.iter().filter(|fault| fault.kind == FaultKind::Stop);
+            let busy = stops.flat_map(|stop| [stop.at; BUSY_PRODUCERS]).map(start_busy);
+            let busy: Vec<_> = busy.collect::<Result<_, _>>().map_err(RunError::Thread)?;
+            let watch = || self.watch(halt, is_over, shrunk_at);
+            let watch = threads::start_in(scope, "outage watch", watch);
             let watch = watch.map_err(RunError::Thread)?;
 
             let mut driven = drive(halt)?;
@@ -114,6 +146,7 @@ impl LongOutage<'_> {
                 evidence.other_writes.extend(other_writes);
                 evidence.separate_writes.extend(separate_writes);
             }
+            evidence.other_writes.extend(busy.into_iter().filter_map(join));
             driven.load.long_outage = Some(evidence);
             Ok(driven)
         })
@@ -145,7 +178,12 @@ impl LongOutage<'_> {
     }
 
     /// Samples the ISRs and the readers until the load is over, and sets `halt` to end it.
-    fn watch(&self, halt: &AtomicBool, is_over: &AtomicBool) -> LongOutageEvidence {
+    fn watch(
+        &self,
+        halt: &AtomicBool,
+        is_over: &AtomicBool,
+        shrunk_at: &OnceLock<Duration>,
+    ) -> LongOutageEvidence {
         let tap = &*self.controls.tap;
         let (mut course, mut ending) = (self.course(), None);
         let (mut interval, mut checked) = (POLL_INTERVAL, Instant::now());
@@ -157,6 +195,9 @@ impl LongOutage<'_> {
                 let sample = self.sample(tap);
                 interval = POLL_INTERVAL.max(POLL_SPACING * began.elapsed()).min(DESCRIBE_TIMEOUT);
                 ending = course.observe(sample);
+                if let Some(at) = course.shrunk_at {
+                    shrunk_at.get_or_init(|| at);
+                }
                 must_stop |= ending.is_some() || sample.at + STOP_LEAD >= self.spec.duration;
             }
             if checked.elapsed() >= WRITE_CHECK_INTERVAL {
@@ -219,4 +260,17 @@ impl Drop for SetOnDrop<'_> {
 
 fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_busy_producers_write_from_before_the_signal_until_after_the_isrs_have_shrunk() {
+        let ms = Duration::from_millis;
+        assert_eq!(busy_period(ms(5_000), Some(ms(5_060))), ms(4_900)..ms(5_160));
+        assert_eq!(busy_period(ms(5_000), None), ms(4_900)..ms(8_000));
+        assert_eq!(busy_period(ms(5_000), Some(ms(9_000))), ms(4_900)..ms(8_000));
+    }
 }
