@@ -12,6 +12,7 @@ use super::background::Gate;
 use super::background::tasks::Task;
 use super::journal::{Change, Entry, Journal};
 use super::memory::tail::Tail;
+use super::memory::tail_chunk::GroupBytes;
 use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
@@ -19,7 +20,7 @@ use crate::runtime::measure::storage::{Counter, StorageCounters};
 /// Under the journal layout, appends are written to their segment in the background once this many
 /// bytes have accumulated. Larger writes would delay the journal's writes on the same device for
 /// longer.
-const WRITE_BEHIND_BYTES: usize = 256 << 10;
+const WRITE_BEHIND_BYTES: usize = 512 << 10;
 
 /// Batches that become durable with the journal group (one write of the journal) numbered
 /// `sequence`.
@@ -176,18 +177,14 @@ impl PartitionLog {
     pub(super) fn write_behind(&mut self) {
         let Some(log) = self.journaled.as_deref_mut() else { return };
         log.unwritten_bytes = 0;
-        while let Some(group) = self.writes.tail.next_group() {
-            assert!(
-                group.more.is_empty(),
-                "a journaled log never splices, so a write is one piece"
-            );
+        while let Some(group) = self.writes.tail.next_write() {
             self.writes.count(&group);
             log.file_writes.push_back(group.end_offset);
-            let (segment, position, data) = (group.segment, group.position, group.data);
+            let GroupBytes { segment, position, data, more, length, .. } = group;
             if let Some(segment) = self.segments.starting_at(segment) {
-                segment.issued_end = position + data.len() as u64;
+                segment.issued_end = position + length as u64;
             }
-            self.segments.background.push(Task::Write { segment, position, data });
+            self.segments.background.push(Task::Write { segment, position, data, more });
         }
         self.segments.send_seals(self.contents.log_end_offset);
     }

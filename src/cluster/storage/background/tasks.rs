@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ use crate::cluster::storage::segment::{
 };
 use crate::kafka::record::Producers;
 use crate::kafka::types::{LeaderEpoch, Offset, TopicId};
-use crate::runtime::engine::helper::start_write_back;
+use crate::runtime::engine::helper::{start_write_back, write_pieces};
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
 /// The number of seals (the sync and indexing of a rolled segment) that a log with deferred syncs
@@ -68,6 +68,8 @@ pub(in crate::cluster::storage) enum Task {
         segment: Offset,
         position: u64,
         data: Bytes,
+        /// The pieces that follow `data`.
+        more: Vec<Bytes>,
     },
     /// Makes the writes so far durable, for a journal checkpoint. A log on `shared_device` skips
     /// its own sync, because the checkpoint syncs that whole file system afterwards.
@@ -230,8 +232,8 @@ impl Executor for LogFiles {
                 }
                 Ok(Done::Nothing)
             }
-            Task::Write { segment, position, data } => {
-                self.write(segment, position, &data).map(|()| Done::Written)
+            Task::Write { segment, position, data, more } => {
+                self.write(segment, position, &data, &more).map(|()| Done::Written)
             }
             Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
             Task::Confirm(confirmed) => Ok(Done::Confirmed(confirmed)),
@@ -369,7 +371,13 @@ impl LogFiles {
             .try_for_each(|path| sync(&open(&path)?, &path))
     }
 
-    fn write(&mut self, segment: Offset, position: u64, data: &[u8]) -> Result<(), StorageError> {
+    fn write(
+        &mut self,
+        segment: Offset,
+        position: u64,
+        data: &[u8],
+        more: &[Bytes],
+    ) -> Result<(), StorageError> {
         let path = self.path(segment);
         let file = match self.writing.take() {
             Some((open, file)) if open == segment => file,
@@ -384,11 +392,12 @@ impl LogFiles {
                 device::open_segment(&path, is_new, self.spec.direct)?
             }
         };
-        file.write_all_at(data, position).map_err(StorageError::io("write the log", &path))?;
+        let end = write_pieces(&file, position, data, more);
+        let end = end.map_err(StorageError::io("write the log", &path))?;
         if self.spec.direct {
             activity::count_completion();
         } else {
-            device::start_writeback(&file, position, data.len());
+            start_write_back(&file, end);
         }
         self.writing = Some((segment, file));
         Ok(())

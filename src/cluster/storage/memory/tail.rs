@@ -311,6 +311,28 @@ impl Tail {
         Some(group)
     }
 
+    /// Returns the next commit group together with those that directly follow it in its segment, up
+    /// to about `CHUNK_BYTES_MAX`. Chunks are small while memory is short, and a write for each of
+    /// them would cost much more CPU time.
+    pub(in crate::cluster::storage) fn next_write(&mut self) -> Option<GroupBytes> {
+        let mut write = self.next_group()?;
+        while write.length < CHUNK_BYTES_MAX
+            && let Some(number) = self.first_unissued_chunk()
+            && let chunk = &self.chunks[(number - self.first_chunk) as usize]
+            && chunk.segment == write.segment
+            && chunk.file_position == write.position + write.length as u64
+            && let Some(next) = self.next_group()
+        {
+            debug_assert_eq!(next.position, write.position + write.length as u64);
+            write.more.extend(std::iter::once(next.data).chain(next.more));
+            write.length += next.length;
+            write.payload_bytes += next.payload_bytes;
+            write.records += next.records;
+            write.end_offset = next.end_offset;
+        }
+        Some(write)
+    }
+
     /// Returns the base offset of the segment that the next write goes to, or `None` if no batch
     /// waits to be written.
     pub(in crate::cluster::storage) fn unissued_segment(&self) -> Option<Offset> {

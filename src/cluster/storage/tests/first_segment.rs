@@ -24,9 +24,8 @@ fn a_power_loss_never_leaves_a_later_segment_without_the_first() {
         let (topic_id, segment) = (TopicId([7; 16]), Offset::ZERO);
         files.execute(Task::Create { topic_id, segment, spec, syncs_names: false }).unwrap();
         for segment in [0, 8, 16].map(Offset) {
-            files
-                .execute(Task::Write { segment, position: 0, data: Bytes::from("batch") })
-                .unwrap();
+            let (data, more) = (Bytes::from("batch"), Vec::new());
+            files.execute(Task::Write { segment, position: 0, data, more }).unwrap();
         }
         drop(files);
         drive.lose_power();

@@ -149,6 +149,20 @@ pub(super) fn remainder(write: &Write, result: io::Result<usize>) -> io::Result<
     Ok(Some(Write { position, data, ..*write }))
 }
 
+/// Writes `data` and then the pieces of `more` at `position`, without a sync. Returns the position
+/// after them.
+pub(crate) fn write_pieces(
+    file: &File,
+    position: u64,
+    data: &[u8],
+    more: &[Bytes],
+) -> io::Result<u64> {
+    let pieces = std::iter::once(data).chain(more.iter().map(Bytes::as_ref));
+    let mut pieces: Vec<_> = pieces.map(IoSlice::new).collect();
+    let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+    write_all(file.as_raw_fd(), &mut pieces, position, 0).map(|()| position + length as u64)
+}
+
 fn write_all(
     fd: RawFd,
     mut data: &mut [IoSlice<'_>],
