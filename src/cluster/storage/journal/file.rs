@@ -15,6 +15,12 @@ use crate::cluster::storage::disk::{device, space};
 use crate::cluster::storage::format::versions;
 use crate::cluster::storage::memory::aligned::Chunk;
 use crate::cluster::storage::segment::remove_if_there;
+use crate::kafka::types::GroupCommit;
+
+/// The size of the writes that fill a buffered journal under [`GroupCommit::Whole`], which becomes
+/// the size of its folios in the page cache. Large folios make large writes much cheaper. The sync
+/// of one block has to walk a whole folio, so other buffered journals are filled block by block.
+const FOLIO_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct JournalFile {
@@ -50,6 +56,7 @@ impl JournalFile {
         ring_bytes: u64,
         block_bytes: usize,
         direct: bool,
+        group_commit: GroupCommit,
     ) -> Result<JournalFile, StorageError> {
         let length = RING_START + ring_bytes;
         let has_size = fs::metadata(path).is_ok_and(|metadata| metadata.len() == length);
@@ -76,7 +83,8 @@ impl JournalFile {
         remove_if_there(&temporary)?;
         // Remove the old journal first, so that the disk need not have space for both.
         remove_if_there(path)?;
-        let journal = JournalFile::create(&temporary, path, header, direct).inspect_err(|_| {
+        let created = JournalFile::create(&temporary, path, header, direct, group_commit);
+        let journal = created.inspect_err(|_| {
             // Ignore a failure to clean up: the first error is the one to report, and the next
             // start removes the file.
             let _ = fs::remove_file(&temporary);
@@ -89,11 +97,17 @@ impl JournalFile {
         path: &Path,
         header: Header,
         direct: bool,
+        group_commit: GroupCommit,
     ) -> Result<JournalFile, StorageError> {
         let (file, length) =
             (device::open_segment(temporary, true, direct)?, RING_START + header.ring_bytes);
+        let piece_bytes = match (direct, group_commit) {
+            (true, _) => PIECE_BYTES,
+            (false, GroupCommit::Bounded) => header.block_bytes,
+            (false, GroupCommit::Whole) => FOLIO_BYTES,
+        };
         let filled = space::require(&file, length)
-            .and_then(|()| fill(&file, length, header.block_bytes, direct));
+            .and_then(|()| fill(&file, length, piece_bytes, header.block_bytes));
         filled.map_err(StorageError::io("fill the journal", path))?;
         let mut journal = JournalFile { path: path.to_path_buf(), file, header };
         journal.store(header)?;
@@ -135,10 +149,9 @@ impl Executor for JournalFile {
     }
 }
 
-/// Fills `file` with `length` zero bytes. A buffered file is filled block by block, because larger
-/// writes create large folios, and the sync of one block then has to walk a whole folio.
-fn fill(file: &File, length: u64, block_bytes: usize, direct: bool) -> io::Result<()> {
-    let zeros = zeros(if direct { PIECE_BYTES } else { block_bytes }, block_bytes);
+/// Fills `file` with `length` zero bytes, in writes of `piece_bytes`.
+fn fill(file: &File, length: u64, piece_bytes: usize, block_bytes: usize) -> io::Result<()> {
+    let zeros = zeros(piece_bytes, block_bytes);
     for at in (0..length).step_by(zeros.len()) {
         file.write_all_at(&zeros[..(length - at).min(zeros.len() as u64) as usize], at)?;
     }

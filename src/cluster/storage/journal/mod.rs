@@ -33,7 +33,8 @@ use super::write::mode::Plan;
 use super::write::submit::submit;
 use super::{Preparer, StorageError};
 use crate::config::node::LogConfig;
-use crate::kafka::types::{MonotonicTime, Sync};
+use crate::config::storage::StorageConfig;
+use crate::kafka::types::{GroupCommit, MonotonicTime, Sync};
 use crate::runtime::engine::{FileId, Io, OperationId, Write};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
@@ -41,10 +42,17 @@ use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 /// The bit that marks an operation id as that of a journal write. The other bits hold the sequence
 /// number of the group of entries that it writes.
 const OPERATION_FLAG: u64 = 1 << 63;
-/// The largest journal group (the entries of one write) in bytes, unless a single batch is larger.
-const GROUP_BYTES_MAX: u64 = 512 << 10;
 /// The number of buffers for journal writes that are prefaulted at start-up and then reused.
 const BUFFERS: usize = 8;
+
+/// Returns the largest journal group (the entries of one write) in bytes, unless a single batch is
+/// larger.
+fn group_bytes_max(group_commit: GroupCommit) -> u64 {
+    match group_commit {
+        GroupCommit::Bounded => 512 << 10,
+        GroupCommit::Whole => 4 << 20,
+    }
+}
 
 /// A journal file that is ready for an event loop.
 #[derive(Debug)]
@@ -56,6 +64,7 @@ pub(super) struct NewJournal {
     ring_file: File,
     marker: Marker,
     config: LogConfig,
+    group_commit: GroupCommit,
 }
 
 impl NewJournal {
@@ -64,9 +73,10 @@ impl NewJournal {
     pub(super) fn create(
         path: &Path,
         data_directory: &Path,
-        bytes: u64,
+        storage: &StorageConfig,
         config: &LogConfig,
     ) -> Result<NewJournal, StorageError> {
+        let StorageConfig { journal_bytes: bytes, group_commit, .. } = *storage;
         let directory = path.parent().unwrap_or(path);
         // Write whole blocks in `fsync` mode too, because a partial overwrite of an uncached page
         // reads it first.
@@ -75,11 +85,12 @@ impl NewJournal {
         let (ring_bytes, direct) =
             (bytes - bytes % block_bytes as u64, config.durability.is_direct());
         check_group_fits(config.message_bytes_max + block_bytes, ring_bytes, block_bytes)?;
-        let header_file = JournalFile::begin(path, ring_bytes, block_bytes, direct)?;
+        let header_file = JournalFile::begin(path, ring_bytes, block_bytes, direct, group_commit)?;
         let ring_file = device::open_segment(path, false, direct)?;
         let marker = Marker::new(data_directory, path, header_file.header.incarnation);
         marker.create()?;
-        Ok(NewJournal { path: path.to_path_buf(), header_file, ring_file, marker, config: *config })
+        let (path, config) = (path.to_path_buf(), *config);
+        Ok(NewJournal { path, header_file, ring_file, marker, config, group_commit })
     }
 
     /// Marks the unused journal as closed, and removes its `.in-use` marker file. The call blocks.
@@ -89,9 +100,9 @@ impl NewJournal {
     }
 
     pub(super) fn start(self, preparer: &Preparer, io: &mut dyn Io) -> Journal {
-        let NewJournal { path, header_file, ring_file, marker, config } = self;
+        let NewJournal { path, header_file, ring_file, marker, config, group_commit } = self;
         let header = header_file.header;
-        let group_bytes = GROUP_BYTES_MAX.min(header.ring_bytes / 8) as usize;
+        let group_bytes = group_bytes_max(group_commit).min(header.ring_bytes / 8) as usize;
         let group_bytes = group_bytes.next_multiple_of(header.block_bytes);
         let buffer = |_| {
             let mut buffer = Chunk::new(group_bytes, device::memory_alignment(header.block_bytes));

@@ -144,7 +144,7 @@ impl Startup {
     /// that is reported as a configuration error and not as a full disk.
     fn create_journal(&self, path: &Path) -> Result<NewJournal, StorageError> {
         let (bytes, shards) = (self.storage.journal_bytes, self.shards);
-        let created = NewJournal::create(path, &self.data_directory, bytes, &self.log);
+        let created = NewJournal::create(path, &self.data_directory, &self.storage, &self.log);
         let directory = path.parent().unwrap_or(path);
         if created.as_ref().is_err_and(StorageError::is_disk_full)
             && let Some(attainable) = space::attainable_bytes(directory, &self.data_directory)

@@ -10,7 +10,7 @@ use super::rig::{Rig, Settings};
 use crate::cluster::storage::segment::{list_names, list_segments, segment_path};
 use crate::cluster::storage::{StorageError, StoredBatches, check_versions};
 use crate::kafka::types::{
-    DurabilityMode, KnownProducer, LeaderEpoch, LogLayout, Offset, ProducerId, TopicId,
+    DurabilityMode, GroupCommit, KnownProducer, LeaderEpoch, LogLayout, Offset, ProducerId, TopicId,
 };
 
 pub(super) const EPOCH: LeaderEpoch = LeaderEpoch(0);
@@ -42,6 +42,29 @@ fn the_journal_commits_all_logs_with_one_write() {
     rig.complete(0);
     rig.turn(None);
     assert!(rig.replicas.iter().all(|replica| replica.log.durable_offset() == Offset(2)));
+}
+
+#[test]
+fn a_whole_group_takes_one_journal_write_and_one_segment_write_for_many_chunks() {
+    for (group_commit, is_one_write) in [(GroupCommit::Bounded, false), (GroupCommit::Whole, true)]
+    {
+        let (root, mut settings) = fsync(LogLayout::Journal);
+        settings.log.segment_bytes = 4 << 20;
+        settings.storage.journal_bytes = 8 << 20;
+        settings.storage.group_commit = group_commit;
+        let mut rig = Rig::start(root.path(), &settings);
+        let written: Vec<u8> = (0..100).flat_map(|_| rig.append(0, EPOCH, &[7; 3500])).collect();
+        assert!((600 << 10..900 << 10).contains(&written.len()));
+        rig.turn([0]);
+        assert_eq!(rig.replicas[0].log.writes.stats.groups, 1, "a chunk holds only 64 KiB");
+        rig.complete(0);
+        rig.turn(None);
+        assert_eq!(rig.replicas[0].log.durable_offset() == Offset(200), is_one_write);
+        rig.settle();
+        assert!(rig.read(0).unwrap() == written);
+        rig.close();
+        assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+    }
 }
 
 #[test]
