@@ -108,7 +108,7 @@ impl Workload {
         if cell.system == SystemKind::Kafka {
             return (LogLayout::Segments, Preparation::Growing);
         }
-        let storage = StorageConfig::of(&self.cluster_of(cell), cell.cluster.log_layout);
+        let storage = StorageConfig::of(&self.cluster_of(cell), self.log_layout_of(cell));
         (storage.layout.under(cell.durability), storage.segment_preparation(cell.durability))
     }
 

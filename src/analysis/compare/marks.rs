@@ -44,13 +44,16 @@ pub(crate) enum Mark {
     /// The incidents of `isr-cost` ran within Kafka's limits on the followers' fetches, and with
     /// its controller's append linger.
     KafkaLimits,
+    /// The logs had a journal that the preset chose, and not the user.
+    PresetJournal,
     /// A mark on which no rule depends, such as a segment preparation or one of a later release.
     Other(String),
 }
 
 /// The marks that have no value, with their stored texts.
-const FIXED: [(Mark, &str); 12] = [
+const FIXED: [(Mark, &str); 13] = [
     (Mark::Journal, "journal"),
+    (Mark::PresetJournal, "the preset's journal"),
     (Mark::BrokerLinger, "linger per broker"),
     (Mark::Librdkafka, "client librdkafka"),
     (Mark::RecordWindow, "window in records"),

@@ -30,6 +30,11 @@ pub(crate) fn of(cell: &Cell) -> Option<Method> {
     let mut marks = match &cell.storage {
         Some(storage) => {
             let layout = match storage.log_layout == LogLayout::Journal.name() {
+                true if cell.factors.preset.is_some()
+                    && cell.factors.log_layout != storage.log_layout =>
+                {
+                    Mark::PresetJournal
+                }
                 true => Mark::Journal,
                 false => Mark::Other(storage.log_layout.clone()),
             };

@@ -124,8 +124,8 @@ impl Excuse {
     /// `after`, or `None` if ackmark did not change the load. `is_reread` says that the new release
     /// derived different settings from the same producer configuration or payload file.
     pub(crate) fn between(before: Load<'_>, after: Load<'_>, is_reread: bool) -> Option<Excuse> {
-        // Only the user changes the log layout, so the regression gate makes no allowance for such
-        // a change, even together with an upgrade.
+        // The regression gate makes no allowance for a log layout that the user changed, even
+        // together with an upgrade.
         if before.has(&Mark::Journal) != after.has(&Mark::Journal) {
             return None;
         }
@@ -215,7 +215,7 @@ impl Excuse {
     }
 }
 
-fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 11] {
+fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 12] {
     let has_gained = |mark: Mark| !before.has(&mark) && after.has(&mark);
     let has_gained_kind = |is_of_kind: fn(&Mark) -> bool| {
         !before.marks().iter().any(is_of_kind) && after.marks().iter().any(is_of_kind)
@@ -240,6 +240,12 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 11] {
             change: "the client's limits on requests",
             moves_rate: false,
             moves_batching: after.has(&Mark::Librdkafka),
+        },
+        Rule {
+            applies: has_gained(Mark::PresetJournal),
+            change: "a journal under preset fast",
+            moves_rate: false,
+            moves_batching: false,
         },
         Rule {
             applies: has_gained(Mark::RecordWindow),

@@ -2,9 +2,50 @@
 
 use super::{Cluster, Preset, Workload};
 use crate::config::cells::Cell;
-use crate::kafka::types::SystemKind;
+use crate::kafka::types::{DurabilityMode, LogLayout, SystemKind};
+
+/// The number of replicas on one shard from which `fast` uses a journal. With fewer, each log's own
+/// sync covers enough batches that it costs less than writing every batch twice.
+const JOURNAL_REPLICAS_MIN: usize = 16;
+/// The largest batches for which `fast` uses a journal. A larger one is worth a sync of its own.
+const JOURNAL_BATCH_BYTES_MAX: usize = 64 << 10;
+
+/// The settings of a cell on which a preset's choice of the log layout depends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LoadShape {
+    pub(crate) preset: Preset,
+    pub(crate) durability: DurabilityMode,
+    pub(crate) partitions: u32,
+    pub(crate) shards: usize,
+    pub(crate) record_bytes: usize,
+}
 
 impl Workload {
+    /// Returns whether the preset replaces segments with a journal for `shape`. It never does so if
+    /// the workload sets the layout, or a segment preparation, which a journal would ignore.
+    pub(crate) fn preset_chooses_journal(&self, shape: LoadShape) -> bool {
+        let cluster = &self.cluster;
+        let is_free = !cluster.is_log_layout_set
+            && !cluster.preset_overrides.contains(&"segment_preparation");
+        let replicas = shape.partitions as usize * cluster.replication_factor;
+        shape.preset == Preset::Fast
+            && is_free
+            && shape.durability.is_synced()
+            && replicas >= JOURNAL_REPLICAS_MIN * cluster.brokers * shape.shards
+            && self.load.batch_bytes.max(shape.record_bytes) <= JOURNAL_BATCH_BYTES_MAX
+            // A journal must hold two of the largest batches, with their padding.
+            && 3 * cluster.message_bytes_max as u64 <= cluster.journal_bytes
+    }
+
+    /// Returns the log layout that the brokers of `cell` are started with. The cell itself keeps the
+    /// configured layout, so that a preset's choice starts no new series in a history.
+    pub(crate) fn log_layout_of(&self, cell: &Cell) -> LogLayout {
+        let Cell { preset, durability, partitions, record_bytes, cluster, .. } = *cell;
+        let shape =
+            LoadShape { preset, durability, partitions, shards: cluster.shards, record_bytes };
+        if self.preset_chooses_journal(shape) { LogLayout::Journal } else { cluster.log_layout }
+    }
+
     /// Returns the `[cluster]` settings with the preset of `cell` applied.
     pub(crate) fn cluster_of(&self, cell: &Cell) -> Cluster {
         self.cluster.with_preset(cell.preset, cell.durability)
@@ -29,7 +70,6 @@ impl Workload {
                     variant.commit_pipeline_depth = cluster.commit_pipeline_depth;
                 }
                 "idle" => variant.idle = cluster.idle,
-                "log_layout" => variant.log_layout = cluster.log_layout,
                 _ => {}
             }
         }
@@ -85,6 +125,36 @@ mod tests {
         let systems = "matrix.system = ['ackmark', 'kafka']";
         assert_eq!(settings(systems), [(Pipelined, true), (Classic, false)]);
         assert_eq!(read("cluster.preset = 'default'"), read(""));
+    }
+
+    #[test]
+    fn fast_uses_a_journal_only_for_small_synced_batches_on_many_partitions() {
+        let journals = |keys: &str| {
+            let workload = read(&format!("cluster.preset = 'fast'\n{keys}")).unwrap();
+            assert!(workload.cells().iter().all(|it| it.cluster.log_layout == LogLayout::Segments));
+            let blocks = workload.blocks();
+            blocks.iter().map(|it| it.cluster.log_layout == LogLayout::Journal).collect::<Vec<_>>()
+        };
+        let synced = "matrix.durability = 'fsync'";
+        let counts = format!("{synced}\nmatrix.partitions = [3, 15, 16, 200]");
+        assert_eq!(journals(&format!("{counts}\ncluster.shards = 1")), [false, true]);
+        let modes = "matrix.durability = ['page-cache', 'direct', 'direct-dsync']";
+        let many = "cluster.shards = 2\nmatrix.partitions = 32";
+        assert_eq!(journals(&format!("{many}\n{modes}")), [false, false, true]);
+        assert_eq!(journals(&format!("{many}\n{synced}\nload.batch_bytes = '64KiB'")), [true]);
+        for key in [
+            "cluster.brokers = 4",
+            "load.batch_bytes = '65KiB'",
+            "matrix.record_bytes = '65KiB'",
+            "cluster.log_layout = 'segments'",
+            "matrix.log_layout = ['segments']",
+            "cluster.segment_preparation = 'zero-fill'",
+            "cluster.journal_bytes = '4MiB'\ncluster.message_bytes_max = '2MiB'",
+        ] {
+            assert_eq!(journals(&format!("{many}\n{synced}\n{key}")), [false], "{key}");
+        }
+        let default = read(&format!("{many}\n{synced}")).unwrap();
+        assert_eq!(default.planned_journal_bytes(), 0);
     }
 
     #[test]

@@ -96,6 +96,8 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     };
     let preset_keys = matrix.presets.iter().flat_map(|preset| preset.keys());
     cluster.preset_overrides = preset_keys.filter(|key| is_set(key)).collect();
+    cluster.is_log_layout_set =
+        matrix.presets.contains(&super::Preset::Fast) && is_set("log_layout");
     let acks = raw.matrix.get("acks");
     if matrix.pacings.contains(&Pacing::Closed) && matrix.acks.contains(&Acks::None) {
         let problem =
@@ -262,8 +264,9 @@ fn check_journal_directory(
 ) -> Result<(), ConfigError> {
     let is_set = workload.cluster.journal_directory.is_some();
     let Some(written) = raw.get("journal_directory").filter(|_| is_set) else { return Ok(()) };
-    let problem = if !workload.matrix.log_layouts.contains(&crate::kafka::types::LogLayout::Journal)
-    {
+    let has_journal =
+        |cell| workload.log_layout_of(cell) == crate::kafka::types::LogLayout::Journal;
+    let problem = if !workload.cells().iter().any(has_journal) {
         "has no effect without log_layout = \"journal\""
     } else if workload.faults.iter().any(super::Fault::is_page_cache_loss) {
         "must be empty with a page-cache-loss fault, which affects the data directory only"

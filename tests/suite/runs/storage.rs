@@ -48,6 +48,26 @@ fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
 }
 
 #[test]
+fn the_preset_fast_runs_many_partitions_on_a_journal_and_says_so() {
+    let ended = Run::of(
+        "name = 't'\n[load]\nwarmup = '0s'\nduration = '300ms'\nrepeats = 1\n\
+         [cluster]\npreset = 'fast'\nshards = 1\njournal_bytes = '8MiB'\n\
+         [matrix]\npartitions = [3, 16]\ndurability = ['fsync']\nrate = ['200/s']\n",
+    )
+    .after("measuring the floor again", |_| {});
+    assert_eq!(ended.status, Some(0), "{}", ended.errors);
+    let cells = ended.result().cells;
+    assert_eq!(cells.len(), 2);
+    for (cell, layout) in cells.iter().zip(["segments", "journal"]) {
+        let seen = cell.observation("log_layout").expect("brokers report");
+        assert_eq!((seen.asked.as_str(), seen.observed.as_deref()), (layout, Some(layout)));
+        assert_eq!(cell.factors.log_layout, "segments", "a history's series continues");
+        let settings = &cell.observation("preset").expect("a preset").detail;
+        assert_eq!(settings.contains("log_layout=journal"), layout == "journal", "{settings}");
+    }
+}
+
+#[test]
 fn the_brokers_of_each_cell_run_with_its_preset() {
     let ended = Run::of(
         "name = 't'\n[load]\nwarmup = '0s'\nduration = '300ms'\nrepeats = 1\n\

@@ -46,6 +46,8 @@ fn each_rule_excuses_a_latency_up_to_its_bound_and_only_if_the_load_differs() {
         ("", ", linger of 8ms", 1, 8, Some(23.0)),
         ("", ", linger of 2ms", 1, 2, Some(20.0)),
         ("", ", linger of 5ms", 1, 5, None),
+        ("", "the preset's journal", 1, 5, Some(20.0)),
+        ("the preset's journal", "", 1, 5, None),
         ("", "journal, compressed bodies reused", 1, 5, None),
     ] {
         let (before, after) = (Method::from(before), Method::from(format!("{before}{gained}")));

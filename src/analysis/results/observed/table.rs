@@ -9,8 +9,10 @@ use crate::analysis::results::schema::Factors;
 use crate::config::keys;
 use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
 use crate::config::units::show_duration;
-use crate::config::workload::{Client, Codec, LingerScope, Load, PRESET, Preset, Workload};
-use crate::kafka::types::{FetchMode, FetchPipeline, Replication};
+use crate::config::workload::{
+    Client, Codec, LingerScope, Load, LoadShape, PRESET, Preset, Workload,
+};
+use crate::kafka::types::{DurabilityMode, FetchMode, FetchPipeline, LogLayout, Replication};
 
 #[derive(Clone, Copy)]
 pub(super) enum Source {
@@ -146,6 +148,9 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
     let of_factors = keys::factors().map(|factor| match factor.key {
         "rate" => (factor.key, rate.clone()),
         PRESET => (PRESET, factors.preset.clone().unwrap_or_default()),
+        "log_layout" if has_chosen_journal(workload, factors) => {
+            (factor.key, LogLayout::Journal.name().to_owned())
+        }
         key => (key, (factor.value)(factors)),
     });
     let cluster = &workload.cluster;
@@ -182,16 +187,28 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         .collect()
 }
 
+/// Returns the preset and the durability mode that `factors` name.
+fn preset_and_mode(workload: &Workload, factors: &Factors) -> Option<(Preset, DurabilityMode)> {
+    let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset.as_deref());
+    let mode =
+        workload.matrix.durabilities.iter().find(|mode| mode.name() == factors.durability)?;
+    Some((preset.map_or(Preset::Default, |named| named.1), *mode))
+}
+
+/// Returns whether the cell's preset chose a journal.
+fn has_chosen_journal(workload: &Workload, factors: &Factors) -> bool {
+    let Factors { partitions, record_bytes, .. } = *factors;
+    let known = preset_and_mode(workload, factors).zip(factors.shards);
+    known.is_some_and(|((preset, durability), shards)| {
+        let shape = LoadShape { preset, durability, partitions, shards, record_bytes };
+        workload.preset_chooses_journal(shape)
+    })
+}
+
 /// Returns the cell's `fetch_depth`, if its leaders are configured to stream to their followers.
 fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
-    let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset.as_deref());
-    let mode = workload
-        .matrix
-        .durabilities
-        .iter()
-        .find(|durability| durability.name() == factors.durability)?;
-    let cluster =
-        workload.cluster.with_preset(preset.map_or(Preset::Default, |named| named.1), *mode);
+    let (preset, mode) = preset_and_mode(workload, factors)?;
+    let cluster = workload.cluster.with_preset(preset, mode);
     let (_, pipeline) =
         FetchPipeline::ALL.into_iter().find(|(name, _)| *name == factors.fetch_pipeline)?;
     let (_, replication) =
@@ -217,14 +234,13 @@ fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> 
 
 /// Lists the settings that the cell's preset changed, as `key=value`.
 fn preset_settings(context: &Context<'_>) -> Option<String> {
-    let Context { workload, cell, asked, .. } = *context;
-    let (_, preset) = Preset::ALL.into_iter().find(|(name, _)| *name == asked)?;
-    let mode = workload
-        .matrix
-        .durabilities
-        .iter()
-        .find(|durability| durability.name() == cell.factors.durability)?;
-    let changed = workload.cluster.clone().apply_preset(preset, *mode);
+    let Context { workload, cell, .. } = *context;
+    let (preset, mode) = preset_and_mode(workload, &cell.factors)?;
+    let mut changed = workload.cluster.clone().apply_preset(preset, mode);
+    if has_chosen_journal(workload, &cell.factors) {
+        changed.retain(|(key, _)| *key != "segment_preparation");
+        changed.push(("log_layout", LogLayout::Journal.name()));
+    }
     Some(changed.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", "))
 }
 

@@ -213,7 +213,8 @@ keys! {
         fetch_depth: usize = key(1, count(1..=1_024));
         /// How much a commit group (the appends that share a sync) may hold. With bounded, it is
         /// one write of at most about 1 MiB. With whole, it takes all of a partition's waiting
-        /// appends to one segment, in up to 16 writes.
+        /// appends to one segment, in up to 16 writes. A journal's write holds up to 512 KiB with
+        /// bounded, and 4 MiB with whole.
         group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
         /// When the segments of the page-cache mode are written to the disk. With at-roll, they are
         /// synced when they roll, as in Kafka. With paced, write-back also follows the appends
@@ -226,6 +227,8 @@ keys! {
         inherits_min_isr: bool = false;
         /// The keys of the workload's presets that the workload sets itself.
         preset_overrides: Vec<&'static str> = Vec::new();
+        /// Whether the workload sets `log_layout` itself, so that a preset may not choose it.
+        is_log_layout_set: bool = false;
         /// The `[election]` table: the rules for electing leaders and for unclean recovery.
         election: ElectionConfig = ElectionConfig::plain();
         /// The `[offsets_topic]` table: the settings of the topic that stores consumer groups and

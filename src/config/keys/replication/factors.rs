@@ -238,7 +238,6 @@ impl Factors {
                     factors.commit_pipeline_depth = plain.commit_pipeline_depth;
                 }
                 "idle" => factors.idle = plain.idle.name().into(),
-                "log_layout" => factors.log_layout = plain.log_layout.name().into(),
                 _ => {}
             }
         }

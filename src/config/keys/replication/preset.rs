@@ -115,7 +115,7 @@ mod tests {
         }
         // These are the only keys of `[matrix]` for which a preset's value is copied into a `Cell`,
         // so the preset must set no other matrix key.
-        let of_cells = ["fetch_pipeline", "commit_pipeline_depth", "idle", "log_layout"];
+        let of_cells = ["fetch_pipeline", "commit_pipeline_depth", "idle"];
         for key in Preset::Fast.keys() {
             assert!(!Matrix::KEYS.contains(&key) || of_cells.contains(&key), "{key}");
             assert!(!["segment_bytes", "retention_bytes"].contains(&key), "{key}");
