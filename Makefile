@@ -175,7 +175,7 @@ doc-tables: build
 	scripts/calibrate/published.py
 
 ## Component benchmarks
-.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-clients bench-request bench-stream bench-instructions bench-shards bench-engines soak-driver
+.PHONY: bench bench-floor bench-storage bench-backlog bench-journal bench-controller bench-driver bench-clients bench-request bench-stream bench-grid bench-instructions bench-shards bench-engines soak-driver
 
 # run microbenchmarks of the hot path: batch and CRC, append, high watermark, fetch from memory
 bench:
@@ -217,6 +217,10 @@ bench-request: build
 # compare throughput and latency with a bare stream: PARTS="max p50 memory tail" (8, 4, 3 and 45 minutes)
 bench-stream: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_stream.py $(if $(PARTS),--only $(PARTS))
+
+# compare the maximum throughput of preset=fast with other settings and with Kafka, for twelve shapes of load; about an hour; PARTS
+bench-grid: build kafka
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_grid.py $(if $(PARTS),--only $(PARTS))
 
 # count the brokers' instructions per request on simulated I/O; needs valgrind
 bench-instructions: build
