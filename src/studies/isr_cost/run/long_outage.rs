@@ -39,7 +39,7 @@ use crate::studies::survey::preview;
 const OVERHEAD_S: f64 = 4.0;
 const KAFKA_OVERHEAD_S: f64 = 35.0;
 /// The seconds for the trial restart that times the start of a Kafka broker.
-const KAFKA_RESTART_S: f64 = 15.0;
+const KAFKA_RESTART_S: f64 = 25.0;
 /// The seconds after the followers' return that a run needs besides the catching up itself: to see
 /// that the cluster has settled, or that the followers are too slow.
 const OBSERVING_S: f64 = 10.0;

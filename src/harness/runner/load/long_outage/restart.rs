@@ -3,6 +3,7 @@
 //! A JVM needs many seconds from its launch until the broker is unfenced, and more on fewer CPUs.
 //! If it were launched at the end of the outage, the outage would be longer than the user asked for.
 
+use std::thread;
 use std::time::{Duration, Instant};
 
 use super::faulty_broker;
@@ -13,6 +14,8 @@ use crate::kafka::types::SystemKind;
 
 /// How long to wait for all brokers to be unfenced.
 const COMPLETE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest wait between the stop and the timed start.
+const REST_MAX: Duration = Duration::from_secs(20);
 /// The shortest time between the signal and the launch of the next process.
 const DOWN_MIN: Duration = Duration::from_secs(1);
 
@@ -31,6 +34,9 @@ pub(in crate::harness::runner::load) fn start_ahead(
     member.ask_to_stop();
     // A broker that had to be killed starts more slowly, which only makes the timing less exact.
     let _complaint = member.stopped(Instant::now() + STOP_TIMEOUT);
+    // In the outage, the broker starts after its session has expired, and beside JVMs that have long
+    // finished their own start. Without this wait, the timed start takes about twice as long.
+    thread::sleep(workload.cluster.session_timeout.min(REST_MAX));
     let launched = Instant::now();
     member.restart()?;
     cluster.await_complete(COMPLETE_TIMEOUT)?;
