@@ -52,7 +52,7 @@ const WARM_UP_S_MAX: f64 = 2.0;
 /// The seconds that the steady-state run needs for starting, warming up and deleting its data.
 /// Fitted on a virtual disk.
 const STEADY_OVERHEAD_S: f64 = 5.0;
-const STEADY_S_MIN: f64 = 5.0;
+pub(crate) const STEADY_S_MIN: f64 = 5.0;
 /// The bytes that a steady-state run writes, as a multiple of the disks' cache size.
 ///
 /// The caches must be full before the run's last measurement window begins, which may be halfway

@@ -13,6 +13,7 @@ use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::runner::session::{Method, Repeats};
 use crate::kafka::types::DurabilityMode;
+use crate::studies::shared::budget::STEADY_S_MIN;
 use crate::studies::shared::cost;
 use crate::studies::shared::disk_probes::SLOW_SAMPLES;
 use crate::studies::shared::findings::Findings;
@@ -20,6 +21,7 @@ use crate::studies::shared::findings::verdict::{self, Verdict};
 use crate::studies::shared::footprint::Footprint;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::{Need, Outcome};
+use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::probes::Probes;
 use crate::studies::shared::producers;
 use crate::studies::shared::request::{SurveyError, SurveyRun};
@@ -144,7 +146,12 @@ impl<'a> Steps<'a> {
         if self.planner.measured_peak.is_none() {
             self.probe_once(DurabilityMode::Fsync)?;
             let speed = self.planner.record.drive.synced_speed(DurabilityMode::Fsync);
-            self.planner.raise_guessed_peak(speed.unwrap_or(0.0));
+            // Assume no more than lets the shortest run fit, with as much again for its warm-up and
+            // its files. The write cap ends a faster run.
+            let bytes = self.bytes_left().min(self.planner.budget.bytes(Step::Steady));
+            let copies = self.planner.record.drive.amplification() * f64::from(REPLICAS);
+            let affordable = bytes / copies / (2.0 * STEADY_S_MIN);
+            self.planner.raise_guessed_peak(speed.unwrap_or(0.0).min(affordable));
         }
         Ok(())
     }
