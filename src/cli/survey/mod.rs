@@ -22,7 +22,7 @@ use super::exit::{Exit, Failure};
 use super::heartbeat::Heartbeat;
 use super::waive::WaiveFlag;
 use super::{directories, print, run, say, signals};
-use crate::analysis::results::schema::{Cell, RunResult};
+use crate::analysis::results::schema::{Cell, RunResult, Status};
 use crate::analysis::results::time;
 use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
@@ -152,10 +152,15 @@ pub(super) fn conclude(
     }
 }
 
-/// Returns whether `result` is valid, or was ended by `--max-write`, of which the summary warns.
+/// Returns whether `result` is valid, or was ended by `--max-write`, of which the summary warns,
+/// and has no other flaw.
 fn is_usable(result: &RunResult) -> bool {
     let is_capped = |cell: &Cell| cell.status_reason.as_deref() == Some(WRITE_CAP_REACHED);
-    result.is_valid() || result.cells.iter().any(is_capped)
+    let is_sound = |cell: &Cell| {
+        cell.repeats.is_empty() || (cell.status == Status::Complete && cell.errors.is_empty())
+    };
+    let mut others = result.cells.iter().filter(|cell| !is_capped(cell));
+    result.is_valid() || (result.cells.iter().any(is_capped) && others.all(is_sound))
 }
 
 /// Prints the last lines of the summary, which say where the details are. Scripts read the HTML
