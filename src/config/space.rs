@@ -123,6 +123,8 @@ impl Workload {
     pub(crate) fn retention_within(&self, budget_bytes: u64) -> u64 {
         let segment_bytes = self.cluster.segment_bytes;
         let mut trial = self.clone();
+        // The limit identifies a history's series, so a preset's choice of a journal must not move it.
+        trial.cluster.is_log_layout_set = true;
         let limits: Vec<u64> =
             (1..=budget_bytes / segment_bytes).map(|n| n * segment_bytes).collect();
         let fitting = limits.partition_point(|limit| {

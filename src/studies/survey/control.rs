@@ -8,6 +8,7 @@ use super::steps::Steps;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::studies::shared::cost;
 use crate::studies::shared::request::SurveyError;
+use crate::studies::shared::rolls;
 use crate::studies::shared::schedule::Cost;
 use crate::studies::shared::stored::ControlWrites;
 use crate::studies::shared::workloads::{Part, mode_named};
@@ -54,8 +55,11 @@ impl Steps<'_> {
         let verdict = self.judge()?;
         let failed = verdict.modes.iter().find(|mode| mode.asks_for_control())?;
         let mode = mode_named(&failed.durability).filter(|mode| mode.is_synced())?;
+        let has_journal =
+            self.so_far().survey.cells(Part::Need).iter().any(|cell| {
+                cell.factors.durability == failed.durability && rolls::has_journal(cell)
+            });
         let record = &self.planner.record;
-        let has_journal = record.has_setting("log_layout", "journal");
         let logs = if has_journal { record.plan.shards.into() } else { record.partitions() };
         if !record.profile().has_own_brokers || self.machine.hosts().is_some() || logs > LOGS_MAX {
             return None;

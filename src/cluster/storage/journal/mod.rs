@@ -42,8 +42,10 @@ use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 /// The bit that marks an operation id as that of a journal write. The other bits hold the sequence
 /// number of the group of entries that it writes.
 const OPERATION_FLAG: u64 = 1 << 63;
-/// The number of buffers for journal writes that are prefaulted at start-up and then reused.
+/// The most buffers for journal writes that are kept for reuse.
 const BUFFERS: usize = 8;
+/// The most bytes of such buffers that are prefaulted at start-up.
+const PREFAULTED_BYTES: usize = 8 << 20;
 
 /// Returns the largest journal group (the entries of one write) in bytes, unless a single batch is
 /// larger.
@@ -121,7 +123,7 @@ impl NewJournal {
             group_bytes,
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
-            spare: (0..BUFFERS).map(buffer).collect(),
+            spare: (0..BUFFERS.min(PREFAULTED_BYTES / group_bytes)).map(buffer).collect(),
             submitted: Mark::default(),
             durable: Mark::default(),
             full_since: None,
