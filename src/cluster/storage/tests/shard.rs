@@ -53,13 +53,13 @@ fn a_whole_group_takes_one_journal_write_and_one_segment_write_for_many_chunks()
         settings.storage.journal_bytes = 8 << 20;
         settings.storage.group_commit = group_commit;
         let mut rig = Rig::start(root.path(), &settings);
-        let written: Vec<u8> = (0..100).flat_map(|_| rig.append(0, EPOCH, &[7; 3500])).collect();
+        let written: Vec<u8> = (0..200).flat_map(|_| rig.append(0, EPOCH, &[7; 3500])).collect();
         assert!((600 << 10..900 << 10).contains(&written.len()));
         rig.turn([0]);
         assert_eq!(rig.replicas[0].log.writes.stats.groups, 1, "a chunk holds only 64 KiB");
         rig.complete(0);
         rig.turn(None);
-        assert_eq!(rig.replicas[0].log.durable_offset() == Offset(200), is_one_write);
+        assert_eq!(rig.replicas[0].log.durable_offset() == Offset(400), is_one_write);
         rig.settle();
         assert!(rig.read(0).unwrap() == written);
         rig.close();
