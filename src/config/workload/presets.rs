@@ -131,9 +131,14 @@ mod tests {
     fn fast_uses_a_journal_only_for_small_synced_batches_on_many_partitions() {
         let journals = |keys: &str| {
             let workload = read(&format!("cluster.preset = 'fast'\n{keys}")).unwrap();
-            assert!(workload.cells().iter().all(|it| it.cluster.log_layout == LogLayout::Segments));
+            assert!(
+                workload.cells().iter().all(|cell| cell.cluster.log_layout == LogLayout::Segments)
+            );
             let blocks = workload.blocks();
-            blocks.iter().map(|it| it.cluster.log_layout == LogLayout::Journal).collect::<Vec<_>>()
+            blocks
+                .iter()
+                .map(|block| block.cluster.log_layout == LogLayout::Journal)
+                .collect::<Vec<_>>()
         };
         let synced = "matrix.durability = 'fsync'";
         let counts = format!("{synced}\nmatrix.partitions = [3, 15, 16, 200]");

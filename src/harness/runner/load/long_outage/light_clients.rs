@@ -147,7 +147,7 @@ impl LightClient<'_> {
             let mut streams = topics.map(|topic| Stream { topic, oldest_ns, waits: Vec::new() });
             // Without a stream, the call only keeps the connection ready.
             let due = if is_busy() { &mut streams[..] } else { &mut [] };
-            let is_served = self.with(topics[0], &mut connection, |it| self.send(it, due));
+            let is_served = self.with(topics[0], &mut connection, |client| self.send(client, due));
             if due.is_empty() || is_served.is_none() {
                 thread::sleep(INTERVAL);
             }
