@@ -218,7 +218,7 @@ bench-request: build
 bench-stream: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_stream.py $(if $(PARTS),--only $(PARTS))
 
-# compare the maximum throughput of preset=fast with other settings and with Kafka, for twelve shapes of load; about an hour; PARTS
+# compare the maximum throughput of preset=fast with other settings and with Kafka, for twelve shapes of load; PARTS
 bench-grid: build kafka
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_grid.py $(if $(PARTS),--only $(PARTS))
 

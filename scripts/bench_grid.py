@@ -5,7 +5,7 @@ Every shape of load has acks=all and one consumer. Its sides are `fast`, the def
 after its warm-up, and, in the synced modes, `fast` with the log layout that it did not choose. Kafka
 has no O_DIRECT, so it syncs with fsync where the brokers use direct-dsync.
 The sides run in turns, each once the disk is quiet. A ratio is the median over the rounds. It misses
-its target only if every round does, and a round in which a consumer fell behind counts as a failure.
+its target only if every round does, and a run fails if its consumer has not read every record by the end.
 Use a release build on an idle machine. ACKMARK, DATA and KAFKA set the defaults of those options.
 Exit status: 0 if no target is missed, 1 if one is, 2 for bad arguments, 3 if a run fails.
 """
