@@ -180,7 +180,7 @@ fn a_short_history_tests_few_metrics_no_more_loosely_than_100() {
 #[test]
 fn a_quiet_history_fails_ever_smaller_slowdowns() {
     for (runs, spared, failed) in
-        [(1, 140.0, 150.0), (2, 135.0, 145.0), (9, 126.0, 135.0), (10, 115.0, 120.0)]
+        [(1, 175.0, 190.0), (2, 135.0, 145.0), (9, 126.0, 135.0), (10, 115.0, 120.0)]
     {
         assert_eq!(jobs(&mut steady(runs), &[spared]), [Inconclusive], "{runs}");
         assert_eq!(jobs(&mut steady(runs), &[failed]), [Regression], "{runs}");
@@ -267,6 +267,14 @@ fn a_first_run_that_was_fast_by_chance_fails_no_ordinary_run() {
     let gate = after(&[0.82, 1.0, 0.97, 1.03], Some(0.03));
     assert!(!fails(&gate, &sample(1.05_f64.ln(), Some(0.03))));
     assert!(fails(&gate, &sample(2_f64.ln(), Some(0.03))));
+
+    let mut gate = after(&[0.62], Some(0.02));
+    for value in [1.05_f64, 1.0, 0.9, 1.05, 0.95, 1.0] {
+        let ordinary = sample(value.ln(), Some(0.02));
+        assert!(!fails(&gate, &ordinary), "{value}");
+        assert!(fails(&gate, &sample((2.0 * value).ln(), Some(0.02))), "{value}");
+        gate.add(ordinary, false);
+    }
 }
 
 #[test]
