@@ -1,12 +1,12 @@
-//! The layout of `ackmark --help`: commands in groups, the most used first.
+//! The layout of `ackmark --help`: commands grouped by task, the three main ones first.
 
 use clap::Command;
 
 /// The title of each group in `ackmark --help`, with its space-separated commands.
-const GROUPS: [(&str, &str); 6] = [
-    ("Commands", "survey isr-cost run drive report compare"),
-    ("Track performance in CI", "gate trend"),
-    ("Workloads and results", "workloads schema pack model"),
+const GROUPS: [(&str, &str); 7] = [
+    ("Main commands", "survey isr-cost gate"),
+    ("Run your own load", "run drive workloads"),
+    ("Analyse results", "report compare trend model pack"),
     ("Measure a disk or a component", "probe bench-floor bench-controller"),
     (
         "Run and administer a cluster",
@@ -14,9 +14,8 @@ const GROUPS: [(&str, &str); 6] = [
          reassign-partitions features",
     ),
     ("Test correctness under faults", "simulate torture"),
+    ("Set up Kafka, an editor or a shell", "fetch-kafka schema completions man"),
 ];
-/// The heading of the commands that no group lists.
-const LAST_GROUP: &str = "Other commands";
 
 const TEMPLATE: &str = "\
 {about-with-newline}
@@ -29,15 +28,9 @@ const TEMPLATE: &str = "\
 /// [`super::AFTER_HELP`], the text keeps only the first examples and the exit statuses, since each
 /// subcommand's help has its own examples.
 pub(super) fn grouped(command: Command) -> Command {
-    let visible = || command.get_subcommands().filter(|member| !member.is_hide_set());
-    let mut sections = Vec::new();
-    for (title, names) in GROUPS {
-        let members = names.split(' ').filter_map(|name| command.find_subcommand(name));
-        sections.push(section(title, members));
-    }
-    let listed = || GROUPS.iter().flat_map(|(_, names)| names.split(' '));
-    let others = visible().filter(|member| listed().all(|name| name != member.get_name()));
-    sections.push(section(LAST_GROUP, others));
+    let sections = GROUPS.map(|(title, names)| {
+        section(title, names.split(' ').filter_map(|name| command.find_subcommand(name)))
+    });
     let mut paragraphs = super::AFTER_HELP.split("\n\n");
     let more = "`ackmark help COMMAND` shows a command's options and examples.";
     let after = [paragraphs.next(), Some(more), paragraphs.last()];
@@ -63,14 +56,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_command_is_listed_once_and_an_ungrouped_one_comes_last() {
-        let command = crate::cli::command().subcommand(Command::new("novel").about("New"));
+    fn every_command_is_in_one_group_and_the_main_ones_come_first() {
+        let command = crate::cli::command();
+        let visible = command.get_subcommands().filter(|member| !member.is_hide_set());
+        let mut visible: Vec<&str> = visible.map(Command::get_name).collect();
+        let mut listed: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.split(' ')).collect();
+        assert_eq!(listed[..3], ["survey", "isr-cost", "gate"]);
         let help = grouped(command.clone()).render_help().to_string();
-        for subcommand in command.get_subcommands() {
-            let count = help.matches(&format!("\n  {}  ", subcommand.get_name())).count();
-            assert_eq!(count, usize::from(!subcommand.is_hide_set()), "{subcommand}: {help}");
-        }
-        assert!(help.contains("Commands:\n  survey "), "{help}");
-        assert!(help.split_once(LAST_GROUP).unwrap().1.contains("novel"), "{help}");
+        let places: Vec<_> =
+            listed.iter().map(|name| help.find(&format!("\n  {name}  "))).collect();
+        assert!(places[0].is_some() && places.is_sorted(), "{help}");
+        visible.sort_unstable();
+        listed.sort_unstable();
+        assert_eq!(listed, visible);
     }
 }

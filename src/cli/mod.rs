@@ -90,6 +90,8 @@ Run a benchmark:
   ackmark survey /mnt/nvme --need max --p99 10ms
   ackmark isr-cost /mnt/nvme
   ackmark isr-cost /mnt/nvme --kafka-controller --outage 1s --budget 10m
+  ackmark gate --against old/ackmark --max-regression 10%
+  ackmark gate --history results/history --record RESULT
   ackmark run workload.toml --data /mnt/nvme
   ackmark run isr-gate --set durability=fsync --set rate=5k/s
   ackmark drive --bootstrap 127.0.0.1:9092 --need 50MB/s --p99 20ms --dry-run
@@ -110,8 +112,6 @@ Measure a disk or a component:
 Analyse results:
   ackmark report RESULT --html report.html
   ackmark compare BASE NEW
-  ackmark gate --against old/ackmark --max-regression 10%
-  ackmark gate --history results/history --record RESULT
   ackmark trend RESULT --html trend.html
   ackmark model RESULT --at rate=1M/s
   ackmark pack RESULT

@@ -54,18 +54,30 @@ fn shared_options(helps: &[Help]) -> Vec<&str> {
     shared
 }
 
+/// Returns the page's section on one command. It leaves out `--help`, the `shared` options, and any
+/// heading, such as `Options:`, that has nothing else below it.
 fn section(help: &Help, shared: &[&str]) -> String {
     let (mut own, mut shared_flags) = (String::new(), Vec::new());
-    for piece in &help.pieces {
+    let mut pending_heading: Option<&str> = None;
+    for (index, piece) in help.pieces.iter().enumerate() {
+        let precedes_option = help.pieces.get(index + 1).is_some_and(|next| flag(next).is_some());
         match flag(piece) {
             Some(HELP) => {}
             Some(flag) if shared.contains(&piece.trim_end()) => {
                 shared_flags.push(format!("`{flag}`"));
             }
-            _ => own.push_str(piece),
+            _ if piece.starts_with(' ') => {
+                own.push_str(pending_heading.take().unwrap_or_default());
+                own.push_str(piece);
+            }
+            _ if precedes_option => pending_heading = Some(piece.as_str()),
+            _ => {
+                pending_heading = None;
+                own.push_str(piece);
+            }
         }
     }
-    let own = without_empty_headings(&own);
+    let own = own.trim_end();
     let mut text = format!("\n## {}\n\n```text\n{own}\n```\n", help.command);
     if !shared_flags.is_empty() {
         text += &format!("\n[Shared options](#shared-options): {}.\n", shared_flags.join(", "));
@@ -73,20 +85,20 @@ fn section(help: &Help, shared: &[&str]) -> String {
     text
 }
 
-/// Removes the headings, such as `Options:`, below which no indented line is left.
-fn without_empty_headings(help: &str) -> String {
-    let lines: Vec<_> = help.lines().collect();
-    let is_empty_heading = |index: usize| {
-        let is_heading = lines[index].ends_with(':') && !lines[index].starts_with(' ');
-        is_heading && !lines.get(index + 1).is_some_and(|next| next.starts_with(' '))
-    };
-    let kept = (0..lines.len()).filter(|index| !is_empty_heading(*index));
-    kept.map(|index| lines[index]).collect::<Vec<_>>().join("\n").trim_end().to_owned()
+#[test]
+fn a_line_that_ends_in_a_colon_is_left_out_only_as_an_empty_heading() {
+    let command = Command::new("floor").about("The last line is `floor:\nPASS`");
+    let text = section(&helps("floor", &command)[0], &[]);
+    assert!(text.contains("The last line is `floor:\nPASS`"), "{text}");
+    assert!(!text.contains("Options:"), "{text}");
+    let command = command.arg(clap::Arg::new("pairs").long("pairs"));
+    let text = section(&helps("floor", &command)[0], &[]);
+    assert!(text.contains("Options:\n      --pairs"), "{text}");
 }
 
 #[test]
 fn the_reference_has_the_help_of_every_command() {
-    let mut command = super::command();
+    let mut command = super::help::grouped(super::command());
     command.build();
     let helps = helps("ackmark", &command);
     let shared = shared_options(&helps);

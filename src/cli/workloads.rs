@@ -13,6 +13,10 @@ use crate::config::workload::shipped::Shipped;
 
 use super::exit::{Exit, Failure};
 
+/// The opening of the list on a terminal, for a newcomer who does not need a workload yet.
+const MAIN_COMMANDS: &str = "`ackmark survey`, `ackmark isr-cost` and `ackmark gate --against` \
+     need no workload.\nFor other questions, give one of these to `ackmark run`.\n";
+
 /// The workloads that most users need, which are listed first.
 const MOST_USED: [&str; 5] = ["default", "throughput", "isr-gate", "failover", "ci"];
 
@@ -21,6 +25,7 @@ const MOST_USED: [&str; 5] = ["default", "throughput", "isr-gate", "failover", "
 const GROUPS: [(&str, &[&str]); 10] = [
     ("Durability and storage", &["durability", "floor", "storage/", "backlog"]),
     ("Replication and the ISR", &["isr-", "hwm-", "fetch-", "heartbeat-", "premature-"]),
+    ("Regression testing", &["ci-", "gate"]),
     (
         "Failures and recovery",
         &["failover", "last-replica", "quick-return", "unclean-", "rebuild", "rolling-"],
@@ -30,8 +35,7 @@ const GROUPS: [(&str, &[&str]); 10] = [
     ("Consumer groups", &["group-", "rebalance"]),
     ("Remote WAL", &["remote-wal", "s3"]),
     ("Beside Apache Kafka", &["vs-kafka/"]),
-    ("Regression testing", &["ci-", "gate"]),
-    ("Clients and others", &[""]),
+    ("Producers and consumers", &["idempotence", "keys", "sticky", "subscriptions"]),
 ];
 
 /// List the shipped workloads, or validate one workload and print it as TOML
@@ -134,7 +138,7 @@ fn list(has_titles: bool) -> String {
         groups.push((title, others.extract_if(.., belongs).collect()));
     }
     let indent = if has_titles { "  " } else { "" };
-    let mut lines = Vec::new();
+    let mut lines: Vec<String> = has_titles.then(|| MAIN_COMMANDS.to_owned()).into_iter().collect();
     for (title, members) in groups {
         lines.extend(has_titles.then(|| format!("\n{title}:\n")));
         lines.extend(
@@ -143,7 +147,7 @@ fn list(has_titles: bool) -> String {
     }
     // The list is taller than a terminal, so repeat its first group, which will have scrolled away.
     lines.extend(has_titles.then(|| format!("\nStart with one of: {}.\n", MOST_USED.join(", "))));
-    lines.concat().trim_start().to_owned()
+    lines.concat()
 }
 
 #[cfg(test)]
@@ -154,8 +158,12 @@ mod tests {
     fn the_list_begins_with_five_and_has_every_workload_in_one_group() {
         let (plain, titled) = (list(false), list(true));
         let names: Vec<_> = plain.lines().filter_map(|line| line.split(' ').next()).collect();
+        for one in Shipped::all() {
+            assert!(names.contains(&one.name), "{} is in no group", one.name);
+        }
         assert_eq!((&names[..5], names.len()), (&MOST_USED[..], Shipped::all().count()));
-        assert!(titled.starts_with("Start here:\n  default "), "{titled}");
+        let opening = format!("{MAIN_COMMANDS}\nStart here:\n  default ");
+        assert!(titled.starts_with(&opening), "{titled}");
         assert!(
             GROUPS.iter().all(|(title, _)| titled.contains(&format!("{title}:\n  "))),
             "{titled}"

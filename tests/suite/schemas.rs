@@ -189,7 +189,7 @@ fn a_survey_may_have_an_unknown_key_but_no_wrong_value() {
 #[test]
 fn every_shell_completes_every_command() {
     let help = ackmark(&["--help"]);
-    let commands = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+    let commands = help.lines().skip_while(|line| *line != "Main commands:").skip(1);
     let commands: Vec<&str> = commands
         .take_while(|line| *line != "Options:")
         .filter(|line| line.starts_with("  ") && !line.starts_with("   "))

@@ -318,3 +318,21 @@ impl IsrCostArguments {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches as _};
+
+    use super::*;
+    use crate::config::units::show_duration;
+
+    #[test]
+    fn the_help_names_the_default_budget() {
+        let command = IsrCostArguments::augment_args(Command::new("isr-cost"));
+        let matches = command.clone().try_get_matches_from(["isr-cost", "."]).unwrap();
+        let default = IsrCostArguments::from_arg_matches(&matches).unwrap().default_budget();
+        let flag = command.get_arguments().find(|flag| flag.get_long() == Some("budget")).unwrap();
+        let help = flag.get_help().unwrap().to_string();
+        assert!(help.contains(&format!("[default: {},", show_duration(default))), "{help}");
+    }
+}
