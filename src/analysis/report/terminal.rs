@@ -56,17 +56,15 @@ pub(crate) fn of_set(name: &str, results: &[RunResult]) -> String {
 pub fn render(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::details(result));
-    around_table(result, topics, warnings::of(result))
+    around_table(result, topics, vec![Block::Warnings(warnings::of(result))])
 }
 
 /// Renders the short report that ends a run: the conclusion, the table of cells, the tables of the
-/// events, the audit and all warnings.
+/// events, the audit and the warnings, of which those about the machine are only named.
 pub(crate) fn brief(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::findings(result));
-    let mut warnings = warnings::of(result);
-    warnings.extend(warnings::bursts(result));
-    around_table(result, topics, warnings)
+    around_table(result, topics, warnings::brief(result))
 }
 
 /// Lays out a conclusion and the blank line below it. The text is empty if the `blocks` are.
@@ -75,7 +73,7 @@ fn titled_conclusion(name: &str, blocks: Vec<Block>) -> String {
     if text.is_empty() { text } else { text + "\n" }
 }
 
-fn around_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -> String {
+fn around_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<Block>) -> String {
     let conclusion = titled_conclusion(&result.workload.name, conclusion::of(result));
     let heading = Block::group(vec![
         Block::paragraph(format!("{}: {}", result.workload.name, overview::shape(result))),
@@ -88,6 +86,6 @@ fn around_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -
     let columns = COLUMNS.map(|(column, meaning)| (format!("{column}:"), meaning.to_owned()));
     let mut rest = vec![Block::Labelled(columns.into()), overview::legend(result)];
     rest.extend(topics);
-    rest.push(Block::section("warnings", vec![Block::Warnings(warnings)]));
+    rest.push(Block::section("warnings", warnings));
     format!("{conclusion}{top}\n{}", document::text(&rest, WIDTH))
 }

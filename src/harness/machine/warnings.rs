@@ -5,7 +5,7 @@ use std::fmt;
 use super::Environment;
 use super::filesystem::StorageClass;
 use crate::runtime::measure::storage_facts;
-use crate::runtime::measure::warning::{self, Severity};
+use crate::runtime::measure::warning::{self, MachineFact, Severity};
 
 /// A host condition that affects the measurements.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,7 +107,7 @@ impl Warning {
     /// Converts the warning into the form that a result stores, with its severity.
     pub(crate) fn typed(&self) -> warning::Warning {
         let with = |severity| warning::Warning::new(severity, self.to_string());
-        match self {
+        let mut typed = match self {
             Warning::WriteThrough { device } => storage_facts::write_through(&[device.as_str()]),
             Warning::Preloaded { libraries } => with(Severity::LessDurable)
                 .with_brief(format!("preloaded libraries may turn fsync into a no-op: {libraries}")),
@@ -131,6 +131,29 @@ impl Warning {
             Warning::VolatileWriteCache { .. }
             | Warning::VirtualDisk { .. }
             | Warning::NotNvme { .. } => with(Severity::Setup),
+        };
+        typed.machine_fact = self.machine_fact();
+        typed
+    }
+
+    /// Returns the property of the machine that the warning describes. A warning that the results
+    /// are invalid, or that a sync may not be durable, has none, so that it is always shown whole.
+    fn machine_fact(&self) -> Option<MachineFact> {
+        match self {
+            Warning::Oversubscribed { .. } => Some(MachineFact::Oversubscribed),
+            Warning::CpuQuota { .. } => Some(MachineFact::CpuQuota),
+            Warning::VirtualMachine => Some(MachineFact::VirtualMachine),
+            Warning::VolatileWriteCache { .. } => Some(MachineFact::VolatileWriteCache),
+            Warning::VirtualDisk { .. } => Some(MachineFact::VirtualDisk),
+            Warning::NotNvme { .. } => Some(MachineFact::NotNvme),
+            Warning::DeviceUnknown { .. } | Warning::Overlay => Some(MachineFact::UnknownDevice),
+            Warning::Governor { .. } => Some(MachineFact::Governor),
+            Warning::Preloaded { .. }
+            | Warning::NoBarrier { .. }
+            | Warning::WriteThrough { .. }
+            | Warning::Memory { .. }
+            | Warning::Remote { .. }
+            | Warning::DebugBuild => None,
         }
     }
 

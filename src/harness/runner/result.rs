@@ -20,7 +20,7 @@ use crate::runtime::measure::clock::BothClocks;
 use crate::runtime::measure::clocks::Sighting;
 use crate::runtime::measure::isr::IsrEvent;
 use crate::runtime::measure::storage_facts;
-use crate::runtime::measure::warning::{Severity, Warning};
+use crate::runtime::measure::warning::{MachineFact, Severity, Warning};
 
 use super::audit;
 use super::observe::devices::Devices;
@@ -235,7 +235,8 @@ impl Measurements {
         if !workload.cluster.pin
             && placements.any(|placement| placement.cores >= placement.cores_needed)
         {
-            warnings.push(Warning::background("broker threads are not pinned to CPUs"));
+            let unpinned = Warning::background("broker threads are not pinned to CPUs");
+            warnings.push(unpinned.describing(MachineFact::UnpinnedThreads));
         }
         if workload.has_distance() {
             warnings.push(Warning::background(

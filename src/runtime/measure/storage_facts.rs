@@ -2,7 +2,7 @@
 //! the cost or the guarantees of fsync and of the page cache.
 
 use super::environment::{Fact, Filesystem, RecordedEnvironment};
-use super::warning::{Severity, Warning};
+use super::warning::{MachineFact, Severity, Warning};
 
 /// One of the kernel's write-back settings (`vm.*`).
 #[derive(Clone, Copy)]
@@ -111,11 +111,12 @@ pub(crate) fn free_page_reporting(environment: &RecordedEnvironment) -> Option<S
 pub(crate) fn warnings(environment: &RecordedEnvironment) -> impl Iterator<Item = Warning> + use<> {
     let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY)
         .map(|list| format!("unusual write-back settings can change page-cache latency: {list}"));
-    missing_journal(environment)
-        .into_iter()
-        .chain(write_back)
-        .chain(free_page_reporting(environment))
-        .map(Warning::background)
+    let facts = [
+        (missing_journal(environment), MachineFact::NoJournal),
+        (write_back, MachineFact::WriteBackSettings),
+        (free_page_reporting(environment), MachineFact::FreePageReporting),
+    ];
+    facts.into_iter().filter_map(|(text, fact)| Some(Warning::background(text?).describing(fact)))
 }
 
 /// Returns the warnings about a data directory whose `filesystem` makes writes take another path

@@ -33,12 +33,71 @@ pub(crate) enum Severity {
     Background,
 }
 
+/// A property of the machine, which every run on it warns about. The end of a run names these in
+/// this order, and omits their explanations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum MachineFact {
+    Oversubscribed,
+    VirtualMachine,
+    CpuQuota,
+    SharedDevice,
+    SharedKernel,
+    Governor,
+    EfficiencyCores,
+    IdleStates,
+    UnusedIsolatedCpus,
+    UnpinnedThreads,
+    UnknownDevice,
+    VirtualDisk,
+    NotNvme,
+    VolatileWriteCache,
+    NoJournal,
+    WriteBackSettings,
+    FreePageReporting,
+    /// A fact of a later release is read as this one.
+    #[serde(other)]
+    Other,
+}
+
+impl MachineFact {
+    /// Returns the few words that stand for the warning.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            MachineFact::Oversubscribed => "oversubscribed CPUs",
+            MachineFact::VirtualMachine => "virtual machine",
+            MachineFact::CpuQuota => "CPU quota",
+            MachineFact::SharedDevice => "replicas share a device",
+            MachineFact::SharedKernel => "hosts share a kernel",
+            MachineFact::Governor => "CPU frequency scaling",
+            MachineFact::EfficiencyCores => "efficiency cores",
+            MachineFact::IdleStates => "deep idle states",
+            MachineFact::UnusedIsolatedCpus => "unused isolated CPUs",
+            MachineFact::UnpinnedThreads => "unpinned threads",
+            MachineFact::UnknownDevice => "unknown block device",
+            MachineFact::VirtualDisk => "virtual disk",
+            MachineFact::NotNvme => "not NVMe",
+            MachineFact::VolatileWriteCache => "volatile write cache",
+            MachineFact::NoJournal => "no file system journal",
+            MachineFact::WriteBackSettings => "unusual write-back settings",
+            MachineFact::FreePageReporting => "hypervisor reclaims memory",
+            MachineFact::Other => "other properties",
+        }
+    }
+}
+
 /// A warning's text with its severity.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Warning {
+    /// What the warning means for the results.
     pub(crate) severity: Severity,
+    /// The whole warning.
     pub(crate) text: String,
+    /// Set if the warning only describes the machine. Earlier releases did not store this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) machine_fact: Option<MachineFact>,
     /// A shorter text for a summary, where the first line of `text` is too long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     brief: Option<String>,
@@ -55,6 +114,7 @@ impl Warning {
         Warning {
             severity,
             text: text.into(),
+            machine_fact: None,
             brief: None,
             is_severity_inferred: false,
             is_cold_kafka: false,
@@ -68,6 +128,11 @@ impl Warning {
 
     pub(crate) fn with_brief(self, brief: impl Into<String>) -> Warning {
         Warning { brief: Some(brief.into()), ..self }
+    }
+
+    /// Marks the warning as one that only describes the machine.
+    pub(crate) fn describing(self, fact: MachineFact) -> Warning {
+        Warning { machine_fact: Some(fact), ..self }
     }
 
     /// Prefixes the warning's text with `subject`: the benchmark cell (one combination of workload
@@ -114,5 +179,12 @@ mod tests {
     fn a_severity_of_a_later_release_is_read_as_background() {
         let read = serde_json::from_str::<Warning>(r#"{"severity": "new", "text": "words"}"#);
         assert_eq!(read.unwrap(), Warning::background("words"));
+    }
+
+    #[test]
+    fn a_machine_fact_of_a_later_release_keeps_the_severity() {
+        let stored = r#"{"severity": "caveat", "text": "words", "machine_fact": "new"}"#;
+        let expected = Warning::new(Severity::Caveat, "words").describing(MachineFact::Other);
+        assert_eq!(serde_json::from_str::<Warning>(stored).unwrap(), expected);
     }
 }

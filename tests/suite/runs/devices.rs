@@ -34,8 +34,11 @@ fn each_node_keeps_its_files_in_its_own_directory() {
     let names: Vec<_> = found.iter().filter_map(|path| path.file_name()).collect();
     assert_eq!(names, ["broker-2", "broker-3", "controller"]);
     assert!(more.iter().all(|directory| entries(directory.path()).is_empty()));
-    assert!(ended.output.contains("replicas share a device: 3 brokers"), "{}", ended.output);
+    let words = ended.output.split_whitespace().collect::<Vec<_>>().join(" ");
+    let sharing = "replicas share a device: 3 brokers";
+    assert!(words.contains("replicas share a device") && !words.contains(sharing), "{words}");
     let result = ended.result();
+    assert!(result.warnings.iter().any(|warning| warning.to_string().contains(sharing)));
     let last = &result.environment.to_json()["data_directories"][3];
     assert!(last["nodes"][0] == "controller" && last["synced_write_p50_ns"]["4KiB"].is_u64());
     let cell = &result.cells[0];

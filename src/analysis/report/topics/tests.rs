@@ -2,7 +2,7 @@ use super::*;
 use crate::analysis::report::document::{WIDTH, text};
 use crate::analysis::report::entries::statistic;
 use crate::analysis::report::terminal;
-use crate::analysis::results::schema::CellWarning;
+use crate::analysis::results::schema::{CellWarning, MachineFact, Warning};
 use crate::analysis::results::schema::{Check, ErrorCount, Event, Latency};
 use crate::analysis::results::stalls::Pauses;
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
@@ -91,6 +91,45 @@ fn the_brief_report_begins_with_the_ack_latency_and_keeps_every_warning() {
     assert!(warnings::of(&result).iter().all(|warning| words.contains(warning)), "{brief}");
     for section in ["where the ack p50 went", "floors\n", "peak memory"] {
         assert!(terminal::render(&result).contains(section) && !brief.contains(section), "{brief}");
+    }
+}
+
+#[test]
+fn the_brief_report_names_the_machines_facts_in_two_lines_above_the_runs_warnings() {
+    let facts = [
+        MachineFact::Oversubscribed,
+        MachineFact::VirtualMachine,
+        MachineFact::SharedDevice,
+        MachineFact::VirtualDisk,
+        MachineFact::VolatileWriteCache,
+        MachineFact::NoJournal,
+        MachineFact::WriteBackSettings,
+        MachineFact::FreePageReporting,
+        MachineFact::CpuQuota,
+        MachineFact::Governor,
+        MachineFact::EfficiencyCores,
+        MachineFact::IdleStates,
+        MachineFact::UnusedIsolatedCpus,
+    ];
+    // The words of this warning are those of a fact, but its kind is not.
+    let of_run = "virtual machine: it was migrated";
+    for (count, lines) in [(0, 0), (1, 1), (8, 2), (facts.len(), 2)] {
+        let mut result = twins(|_| {});
+        result.warnings = vec![Warning::background(of_run)];
+        let typed = |fact: &MachineFact| Warning::background("an explanation").describing(*fact);
+        result.warnings.extend(facts[..count].iter().map(typed));
+        let brief = terminal::brief(&result);
+        let (_, section) = brief.split_once("\nwarnings\n").unwrap();
+        let (machine, _) = section.split_once(&format!("  ! {of_run}\n")).unwrap();
+        assert_eq!(machine.lines().count(), lines, "{section}");
+        let words = machine.split_whitespace().collect::<Vec<_>>().join(" ");
+        let named = facts.iter().filter(|fact| words.contains(fact.label())).count();
+        match count == facts.len() {
+            true => assert!(words.ends_with(&format!(" and {} more", count - named)), "{words}"),
+            false => assert_eq!(named, count, "{words}"),
+        }
+        assert!(!brief.contains("an explanation"), "{brief}");
+        assert_eq!(terminal::render(&result).matches("an explanation").count(), count);
     }
 }
 

@@ -1,13 +1,14 @@
 //! Collects the warnings of a run's report: those stored in the result, and those derived from its
 //! cells and repeats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::expected_errors;
 use super::overview::UNTIL_STEADY;
+use crate::analysis::report::document::{self, Block, WIDTH};
 use crate::analysis::report::words::counted;
 use crate::analysis::report::{numbers, traffic};
-use crate::analysis::results::schema::{Cell, CellWarning, Repeat, RunResult, Status};
+use crate::analysis::results::schema::{Cell, CellWarning, MachineFact, Repeat, RunResult, Status};
 use crate::analysis::results::steady::BurstReason;
 use crate::analysis::results::traffic::Purpose;
 
@@ -17,9 +18,44 @@ const STEAL_PERCENT_NOTED: f64 = 1.0;
 /// The maximum number of cells that a warning names. More cells are only counted.
 const NAMED_MAX: usize = 3;
 
+/// The number of lines into which the end of a run fits the warnings that describe the machine.
+const MACHINE_LINES_MAX: usize = 2;
+
 /// Returns all warnings about `result`, beginning with those stored for the whole run.
 pub fn of(result: &RunResult) -> Vec<String> {
-    let mut warnings: Vec<String> = result.warnings.iter().map(ToString::to_string).collect();
+    result.warnings.iter().map(ToString::to_string).chain(derived(result)).collect()
+}
+
+/// Returns the warnings that end a run. Those that only describe the machine are merely named, so
+/// that the warnings about this run stand out below them.
+pub(crate) fn brief(result: &RunResult) -> Vec<Block> {
+    let of_run = result.warnings.iter().filter(|warning| warning.machine_fact.is_none());
+    let of_run = of_run.map(ToString::to_string).chain(derived(result)).chain(bursts(result));
+    let facts = result.warnings.iter().filter_map(|warning| warning.machine_fact).collect();
+    machine(&facts).into_iter().chain([Block::Warnings(of_run.collect())]).collect()
+}
+
+/// Names as many of the `facts` as fit into [`MACHINE_LINES_MAX`] lines, and counts the others.
+fn machine(facts: &BTreeSet<MachineFact>) -> Option<Block> {
+    let labels: Vec<&str> = facts.iter().map(|fact| fact.label()).collect();
+    let naming = |count: usize| {
+        let rest = match labels.len() - count {
+            0 => String::new(),
+            unnamed => format!(" and {unnamed} more"),
+        };
+        let named = labels[..count].join(", ");
+        Block::List(vec![format!("machine (see the whole report): {named}{rest}")])
+    };
+    // The section's indentation takes two columns.
+    let fits = |block: &Block| {
+        document::text(std::slice::from_ref(block), WIDTH - 2).lines().count() <= MACHINE_LINES_MAX
+    };
+    (1..=labels.len()).rev().map(naming).find(fits)
+}
+
+/// Returns the warnings that follow from the cells and repeats of `result`.
+fn derived(result: &RunResult) -> Vec<String> {
+    let mut warnings: Vec<String> = Vec::new();
     warnings.extend(expected_errors::summary(result));
     warnings.extend(of_cells(result));
     warnings.extend(steal(result));
@@ -118,7 +154,7 @@ fn pauses(result: &RunResult) -> Option<String> {
 /// Returns a warning about the cells that measured only a burst. It stands in for the section
 /// "burst or steady" where that is left out. A load that was to reach a steady state, and did not,
 /// has a stored warning.
-pub(crate) fn bursts(result: &RunResult) -> Option<String> {
+fn bursts(result: &RunResult) -> Option<String> {
     let is_burst =
         |cell: &&Cell| cell.steady_state.as_ref().is_some_and(|state| !state.reasons.is_empty());
     let cells: Vec<&Cell> = result.cells.iter().filter(is_burst).collect();

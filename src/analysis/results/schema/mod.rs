@@ -19,6 +19,7 @@ pub use crate::config::keys::replication::factors::Factors;
 #[cfg(any(test, feature = "internals"))]
 pub use crate::runtime::measure::environment::Fact;
 pub use crate::runtime::measure::environment::{DataDirectory, RecordedEnvironment};
+pub(crate) use crate::runtime::measure::warning::MachineFact;
 pub use crate::runtime::measure::warning::Warning;
 pub use group::{EventCost, FeltPause, GroupCell, GroupRepeat, Owner, PartitionTimeline, Pauses};
 pub use latency::{CellLatency, Floor, Latency, Reconciliation, Stage, StageBand};

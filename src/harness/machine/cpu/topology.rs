@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::harness::machine::text;
 use crate::kafka::types::cpu_list;
 use crate::runtime::engine::affinity;
-use crate::runtime::measure::warning::{Severity, Warning};
+use crate::runtime::measure::warning::{MachineFact, Severity, Warning};
 
 /// A core whose `cpu_capacity` is below this percentage of the largest one is an efficiency core.
 /// Cores of the same type differ by only a few percent.
@@ -110,20 +110,25 @@ impl Topology {
     /// Returns warnings about CPU settings that will affect the measurements. The text before each
     /// warning's colon serves as its brief form.
     pub(crate) fn warnings(&self, is_pinned: bool) -> Vec<Warning> {
+        let typed = |text: String| {
+            let gist = text.split(':').next().unwrap_or_default().to_owned();
+            Warning::new(Severity::SlowCpus, text).with_brief(gist)
+        };
         let mut warnings = Vec::new();
         let isolated = cpu_list::show(&self.isolated);
         let uses_isolated = self.cores.iter().any(|core| core.is_isolated);
         if uses_isolated && !is_pinned {
-            warnings.push(format!(
+            warnings.push(typed(format!(
                 "all threads may stay on one isolated CPU: the kernel does not balance CPUs \
                  {isolated}; set pin = true"
-            ));
+            )));
         } else if !uses_isolated && !self.isolated.is_empty() {
             let all = cpu_list::show(&[self.cpus(|_| true), self.isolated.clone()].concat());
-            warnings.push(format!(
+            let text = format!(
                 "isolated CPUs are not used: to include CPUs {isolated}, run pinned under \
                  `taskset -c {all}`"
-            ));
+            );
+            warnings.push(typed(text).describing(MachineFact::UnusedIsolatedCpus));
         }
         let slow = cpu_list::show(&self.cpus(|core| core.is_slow));
         if !slow.is_empty() {
@@ -131,22 +136,20 @@ impl Topology {
                 true => "the load generator, and brokers that do not fit on the others,",
                 false => "without pin = true, any thread",
             };
-            warnings.push(format!("efficiency cores are in use: {whose} may run on CPUs {slow}"));
+            let text = format!("efficiency cores are in use: {whose} may run on CPUs {slow}");
+            warnings.push(typed(text).describing(MachineFact::EfficiencyCores));
         }
         let deep = self.idle_states.iter().filter(|state| state.exit_latency_us >= DEEP_IDLE_US);
         if let Some(IdleState { name, exit_latency_us }) =
             deep.max_by_key(|state| state.exit_latency_us)
         {
-            warnings.push(format!(
+            let text = format!(
                 "idle states add latency at light load: a CPU takes up to {exit_latency_us} us to \
                  wake from {name}; see docs/guides/troubleshooting.md"
-            ));
+            );
+            warnings.push(typed(text).describing(MachineFact::IdleStates));
         }
-        let typed = |text: &String| {
-            let gist = text.split(':').next().unwrap_or_default();
-            Warning::new(Severity::SlowCpus, text.as_str()).with_brief(gist)
-        };
-        warnings.iter().map(typed).collect()
+        warnings
     }
 }
 

@@ -251,7 +251,8 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
         if sharing.len() > 1 || has_driver {
             let with = if has_driver { LOAD_GENERATOR_MACHINE } else { "each other" };
             let text = format!("hosts share their kernel, and so CPUs and drives, with {with}");
-            warnings.push(warning::Warning::new(warning::Severity::Caveat, text));
+            let shared = warning::Warning::new(warning::Severity::Caveat, text);
+            warnings.push(shared.describing(warning::MachineFact::SharedKernel));
         }
         for warning in warnings {
             hosts_of.entry(warning).or_default().push(&machine.host().ssh);

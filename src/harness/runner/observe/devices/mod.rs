@@ -30,7 +30,7 @@ use crate::harness::runner::plan::subject::RunFolder;
 use crate::harness::runner::run::RunError;
 use crate::runtime::measure::environment::{DiskIdentity, OtherWork, RecordedEnvironment};
 use crate::runtime::measure::storage_facts;
-use crate::runtime::measure::warning::{Severity, Warning};
+use crate::runtime::measure::warning::{MachineFact, Severity, Warning};
 
 pub(crate) use precondition::precondition;
 
@@ -179,11 +179,12 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     }
     let shared: Vec<String> =
         devices.hosts.iter().flat_map(|host| host.shared(cluster.brokers)).collect();
-    if cluster.replication_factor > 1 && !shared.is_empty() {
-        warnings.push(format!("replicas share a device: {}", shared.join(", ")));
-    }
+    let sharing = (cluster.replication_factor > 1 && !shared.is_empty()).then(|| {
+        Warning::background(format!("replicas share a device: {}", shared.join(", ")))
+            .describing(MachineFact::SharedDevice)
+    });
     run.measurements.warnings.extend(devices.directory_warnings());
-    run.measurements.warnings.extend(warnings.into_iter().map(Warning::background));
+    run.measurements.warnings.extend(warnings.into_iter().map(Warning::background).chain(sharing));
     run.measurements.power_loss_doubt = devices.trial_doubt();
     if let Some(doubt) = &run.measurements.power_loss_doubt {
         run.progress.note(&format!("syncs are not shown to survive power loss: {doubt}"));
