@@ -48,6 +48,11 @@ impl<T: Known, V: Clone> Raw<T, V> {
         self.fields.get(key).cloned()
     }
 
+    /// Replaces the value written for `key`.
+    pub(super) fn set(&mut self, key: &str, value: V) {
+        self.fields.insert(key.to_owned(), value);
+    }
+
     /// Returns the subtable whose keys begin with `prefix`, such as `a.` for the table `a`.
     pub(super) fn within<U>(&self, prefix: &str) -> Raw<U, V> {
         let inner = |(key, value): (&String, &V)| {

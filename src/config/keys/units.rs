@@ -81,6 +81,9 @@ const SIZE_ALLOWED: &str = "must be a size such as 1024, \"1k\" (1000 bytes) or 
      units k M G, Ki Mi Gi, B optional";
 const RATE_ALLOWED: &str = "must be records per second such as \"500/s\" or \"2k/s\"";
 
+const WORKLOAD_RATE_ALLOWED: &str =
+    "must be records or bytes per second such as \"2k/s\" or \"10MB/s\"";
+
 /// The highest rate as a percentage of the saturation rate. Beyond it, a run would only show a
 /// queue growing.
 const SHARE_MAX_PERCENT: u64 = 200;
@@ -159,7 +162,17 @@ pub fn size_in(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, St
 /// negative numbers and NaN are rejected, so that no value means "unlimited" or "never"
 /// (spec/measurement.md M4).
 pub fn rate(value: &Scalar) -> Result<u64, String> {
-    let refused = || RATE_ALLOWED.to_owned();
+    records_per_s(value, RATE_ALLOWED)
+}
+
+/// Parses a workload's rate like [`rate`]. The error also offers a rate in bytes, which the
+/// workload's reader has converted to records by then.
+pub(crate) fn workload_rate(value: &Scalar) -> Result<u64, String> {
+    records_per_s(value, WORKLOAD_RATE_ALLOWED)
+}
+
+fn records_per_s(value: &Scalar, allowed: &str) -> Result<u64, String> {
+    let refused = || allowed.to_owned();
     let text = plain(value).to_ascii_lowercase();
     let number = match text.split_once('/') {
         Some((number, per)) if matches!(per.trim(), "s" | "sec" | "second") => {
@@ -175,6 +188,54 @@ pub fn rate(value: &Scalar) -> Result<u64, String> {
         return Ok(per_second);
     }
     Err("must be 1/s to 1G/s; for as fast as possible use load.mode = \"max\"".to_owned())
+}
+
+/// An amount per second, in the unit in which the user wrote it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Rate {
+    Bytes(u64),
+    Bits(u64),
+    Records(u64),
+    /// A rate in records per second that was written like `50M/s`, which may be a typo for
+    /// `50MB/s`.
+    Millions(u64),
+}
+
+/// Parses a rate in bytes, bits or records per second. A bare number is refused because it could
+/// mean bytes or records, and `mb/s` because it could mean bits or bytes.
+pub(crate) fn rate_with_unit(text: &str) -> Result<Rate, String> {
+    let text = text.trim().replace("bps", "bit/s").replace("Bps", "B/s");
+    let text = ["K", "M", "G"]
+        .iter()
+        .fold(text, |text, prefix| text.replace(&format!("{prefix}b/"), &format!("{prefix}bit/")));
+    let amount = ["/s", "/sec"].iter().find_map(|per| text.strip_suffix(per));
+    let quantity = amount.unwrap_or(&text).trim();
+    let read = match ["bit", "bits", "Bit"].iter().find_map(|unit| quantity.strip_suffix(unit)) {
+        Some(bits) => data_size(bits).map(Rate::Bits).ok(),
+        None if quantity.ends_with('B') => data_size(quantity).map(Rate::Bytes).ok(),
+        None => {
+            let kind = if quantity.ends_with(['M', 'm']) { Rate::Millions } else { Rate::Records };
+            amount.and_then(|_| rate(&Scalar::Text(text.clone())).map(kind).ok())
+        }
+    };
+    read.ok_or_else(|| {
+        "must be bytes, bits or records per second, such as 50MB/s, 400Mbit/s or 20k/s".to_owned()
+    })
+}
+
+/// Parses an amount of data, such as `500MB`, `64GiB` or `1TB`, into bytes. KB means 1,000 bytes
+/// here, which would be ambiguous only in a block size.
+pub(crate) fn data_size(text: &str) -> Result<u64, String> {
+    let text = text.to_ascii_lowercase();
+    let factor = match (text.contains('t'), text.contains('i')) {
+        (false, _) => 1,
+        (true, false) => 1_000,
+        (true, true) => 1_024,
+    };
+    let bytes = size(&Scalar::Text(text.replace('t', "g")))
+        .ok()
+        .and_then(|bytes| bytes.checked_mul(factor));
+    bytes.ok_or_else(|| "must be a size such as 500MB, 64GiB or 1TB".to_owned())
 }
 
 /// Parses a percentage of the saturation rate, from `"1%"` to `"200%"`. Returns `None` if the value

@@ -5,6 +5,7 @@
 //! `schema` describes it for editors, and [`super::cells`] decides what runs in which order.
 
 mod backlog;
+mod byte_rates;
 mod distance;
 mod fault;
 mod group;

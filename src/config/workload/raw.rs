@@ -403,7 +403,7 @@ fn matrix(
     let flush = FlushTable::read(&flush)?.flush();
     let reader = MatrixReader {
         source,
-        lists: &raw.matrix.within::<Matrix>(""),
+        lists: &super::byte_rates::in_records(source, raw.matrix.within::<Matrix>(""))?,
         elsewhere: (
             Reader { source, prefix: "cluster.", raw: &raw.cluster },
             Reader { source, prefix: "load.", raw: &raw.load },

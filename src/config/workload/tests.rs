@@ -27,6 +27,29 @@ fn a_name_alone_is_a_workload() {
 }
 
 #[test]
+fn a_rate_in_bytes_is_the_same_matrix_as_that_rate_in_records() {
+    let text = |matrix: &str| format!("name = 'n'\n[matrix]\n{matrix}");
+    let matrix = |matrix: &str| read(&text(matrix)).expect("a good workload").matrix;
+    assert_eq!(matrix("rate = ['10MB/s', 500, '80%']"), matrix("rate = [9766, 500, '80%']"));
+    assert_eq!(
+        matrix("record_bytes = [100]\nrate = ['80Mbit/s', '1 MiB/s', '2M/s']"),
+        matrix("record_bytes = [100]\nrate = [100000, 10486, 2000000]")
+    );
+    assert_eq!(matrix("record_bytes = [100, 200]\nrate = ['2k/s']").cell_count(), 2);
+    for (refused, problem) in [
+        ("record_bytes = [100, 200]\nrate = ['10MB/s']", "lists several sizes"),
+        ("rate = ['5kB/s']", "\"5kB/s\": that is 4.8 records/s of 1024 B"),
+        ("rate = ['0MB/s']", "that is 0 records/s"),
+        ("rate = ['2TB/s']", "to 1G/s"),
+        ("rate = ['10mb/s']", "must be records or bytes per second"),
+        ("rate = ['1MiB/s', 1024]", "is listed twice"),
+    ] {
+        let error = refusal(&text(refused));
+        assert!(error.contains(problem), "{error}");
+    }
+}
+
+#[test]
 fn a_short_run_shortens_the_default_warm_up_only() {
     let workload = read("name = \"n\"\n[load]\nduration = \"100ms\"").expect("a good workload");
     assert_eq!(workload.load.warmup, Duration::from_millis(100));

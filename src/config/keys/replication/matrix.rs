@@ -221,8 +221,9 @@ matrix! {
         idempotent in idempotents: bool = Load::idempotent();
         /// The size of each record's value. A record must fit into cluster.message_bytes_max.
         record_bytes in record_bytes: usize = key(1_024, bytes(RECORD_BYTES_MIN..=64 << 20));
-        /// The records per second over all partitions, such as "500/s" or "2k/s", or a percentage
-        /// of the highest sustained rate, such as "80%". It applies only with load.mode = "open".
+        /// The records per second over all partitions, such as "2k/s", or a percentage of the
+        /// highest sustained rate, such as "80%". A rate in bytes, such as "10MB/s", is divided by
+        /// record_bytes, which must then have one value. It applies only with load.mode = "open".
         pacing as "rate" in pacings: Pacing = key(RATE, Rates);
         /// The acknowledgement that the producer waits for (acks): none, the leader's, or that of
         /// all in-sync replicas.
@@ -245,7 +246,9 @@ impl Values for Rates {
             Some(percent) => {
                 percent.map(|percent| Pacing::Share { percent, saturation_per_s: None, arrival })
             }
-            None => units::rate(written).map(|rate_per_s| Pacing::Open { rate_per_s, arrival }),
+            None => {
+                units::workload_rate(written).map(|rate_per_s| Pacing::Open { rate_per_s, arrival })
+            }
         }
     }
 
@@ -258,7 +261,8 @@ impl Values for Rates {
     }
 
     fn schema(&self) -> Value {
-        let pattern = "^([0.]*[1-9][0-9_.]* ?[kKMG]?(/s)?|0*([1-9][0-9]?|1[0-9][0-9]|200)%)$";
+        let pattern = "^([0.]*[1-9][0-9_.]* ?([kKMG]?(/s)?|([kKMG]i?)?(B|bit)/s)\
+                       |0*([1-9][0-9]?|1[0-9][0-9]|200)%)$";
         let most = units::RATE_MAX;
         json!({ "type": ["string", "integer"], "pattern": pattern, "minimum": 1, "maximum": most })
     }
