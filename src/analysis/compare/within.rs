@@ -117,7 +117,7 @@ pub(super) fn range(bound: &Bound) -> String {
 /// `kip966` cell can be compared with a matching `legacy` cell.
 pub fn text(result: &RunResult, seed: u64) -> String {
     let title =
-        "cost of the min-ISR gate while every ISR is full: kip966 against legacy, 95 % confidence";
+        "cost of the min-ISR gate while every ISR is full: gate against no gate, 95 % confidence";
     let mut table = Table::new(&["", ""]).words(&[""]).titled(title);
     for bound in gate(result, seed) {
         let (within, range, pairs) = (100.0 * bound.within(), range(&bound), bound.blocks);

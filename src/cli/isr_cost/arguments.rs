@@ -37,7 +37,7 @@ const DEFAULT_RECORD_BYTES: u32 = 1_024;
 /// Measure the latency that the min-ISR gate and the wait for the controller add to acks=1 and
 /// acks=all
 ///
-/// Each cost is the difference between a cluster that follows KIP-966 and the same cluster with one
+/// Each cost is the difference between a cluster with both rules and the same cluster with one
 /// rule switched off. Many short outages under a light load resolve costs of a millisecond. A long
 /// outage for each --incident, under Kafka's default timeouts, then shows what the min-ISR gate costs
 /// at your load.

@@ -21,7 +21,8 @@ const LONG_METHOD: &str = "Each incident ran once with the min-ISR gate and, if 
     a wait is the time in which it was committing an election or an ISR change.";
 
 const METHOD: [&str; 4] = [
-    "Each value is the difference between KIP-966 and the same cluster without that one rule. The \
+    "Each value is the difference between a cluster with both rules (the min-ISR gate of KIP-966 \
+     and the wait for the controller) and the same cluster without that one rule. The \
      variants are topics with the same replicas and the same leader, and they are interleaved. \
      \"No gate\" is Kafka before 3.7. \"No wait\" can lose data, and serves only as a control.",
     "With all replicas in sync, the p50 is the median difference between short runs (slices) of \
@@ -115,8 +116,10 @@ fn picture(answer: &IsrCost) -> Option<Block> {
         Variant::ALL.into_iter().zip(CLASSES).filter_map(move |(variant, class)| {
             let (class, label) = match client {
                 Client::Acks1Writes => ("c3", "writes, under every variant".to_owned()),
-                _ if client.side() == Side::Reads => (class, format!("reads, {}", variant.label())),
-                _ => (class, format!("writes, {}", variant.label())),
+                _ if client.side() == Side::Reads => {
+                    (class, format!("reads, {}", variant.legend()))
+                }
+                _ => (class, format!("writes, {}", variant.legend())),
             };
             let outage = nearest(client, variant)?;
             let (fault_ns, hold_up) = (outage.fault_ns, client.side().of(outage)?);
@@ -138,7 +141,7 @@ fn picture(answer: &IsrCost) -> Option<Block> {
     };
     let note = format!(
         "{effect}. A line rises while a client is blocked, and drops when it resumes. The \
-         vertical marks belong to the outage under KIP-966; the other lines show outages that \
+         vertical marks belong to the outage with both rules; the other lines show outages that \
          were detected at about the same time."
     );
     let panels = Block::Gallery(panels.into_iter().flatten().collect());

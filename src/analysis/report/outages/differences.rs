@@ -44,9 +44,9 @@ fn tested(groups: &[Group<'_>]) -> usize {
 /// rules.
 pub(super) fn table(groups: &[Group<'_>]) -> Block {
     let note = format!(
-        "Each value is KIP-966 minus the same cluster without that rule, timed from the leader's \
-         proposal or the follower's return. A finding needs {EVENTS_MIN} events on each side, \
-         which `ackmark isr-cost` collects."
+        "Each value is a cluster with both rules minus the same cluster without that rule, timed \
+         from the leader's proposal or the follower's return. A finding needs {EVENTS_MIN} events \
+         on each side, which `ackmark isr-cost` collects."
     );
     let mut table = Table::new(&[""])
         .group("added by each rule, ms (95 % interval)", &Client::ALL.map(Client::label))

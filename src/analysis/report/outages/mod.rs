@@ -112,7 +112,7 @@ fn rules(result: &RunResult, factors: &Factors) -> String {
     let label = match (factors.hwm_gate.as_str(), factors.isr_wait == "controller") {
         _ if factors.system == "kafka" => "Kafka",
         ("kip966", true) if has_kafka => "ackmark",
-        ("kip966", true) => "KIP-966",
+        ("kip966", true) => "gate",
         ("kip966", false) => "no wait",
         ("legacy", true) => "no gate",
         ("legacy", false) => "neither",
@@ -322,7 +322,7 @@ mod tests {
         for phrase in [
             "One follower stops, back after 400 ms (median of 3): ",
             "producer linger 5ms",
-            "KIP-966 0 251 251 250 251 251 7 0 0 0 0 1.3 0",
+            "gate 0 251 251 250 251 251 7 0 0 0 0 1.3 0",
             "no gate - - - >=250 >=251 >=251 7",
         ] {
             assert!(words.contains(phrase), "{phrase}\n{words}");

@@ -80,6 +80,12 @@ impl Variant {
         }
     }
 
+    /// Returns the variant's name in a chart's legend.
+    pub(crate) fn legend(self) -> &'static str {
+        if self == Variant::Kip966 { "with the gate" } else { self.label() }
+    }
+
+    /// Returns the variant's part of a row label that surveys store, and by which they are compared.
     pub(crate) fn label(self) -> &'static str {
         match self {
             Variant::Kip966 => "KIP-966",
