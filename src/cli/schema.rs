@@ -47,10 +47,42 @@ pub fn run(arguments: &SchemaArguments) -> Result<Exit, Failure> {
 #[cfg(test)]
 mod tests {
     use expect_test::expect_file;
+    use serde_json::{Value, json};
 
     use crate::analysis::results::schema;
     use crate::studies::isr_cost;
     use crate::studies::shared::stored;
+
+    /// Returns the paths, below `path`, of the fields of `schema` that lack a description. A
+    /// constant needs none, since it only tags a variant.
+    fn undescribed(path: &str, schema: &Value) -> Vec<String> {
+        let mut paths = Vec::new();
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            if field["description"].as_str().is_none_or(str::is_empty) && field["const"].is_null() {
+                paths.push(format!("{path}/{name}"));
+            }
+        }
+        for (key, inner) in schema.as_object().into_iter().flatten() {
+            paths.extend(undescribed(&format!("{path}/{key}"), inner));
+        }
+        for inner in schema.as_array().into_iter().flatten() {
+            paths.extend(undescribed(path, inner));
+        }
+        paths
+    }
+
+    #[test]
+    fn every_field_of_the_schemas_has_a_description() {
+        let bare =
+            json!({ "oneOf": [{ "properties": { "rate": true, "kind": { "const": "a" } } }] });
+        assert_eq!(undescribed("bare", &bare), ["bare/oneOf/rate"]);
+        let paths = [
+            undescribed("workload", &super::workload::json_schema()),
+            undescribed("result", &schema::json_schema()),
+            undescribed("isr-cost", &isr_cost::stored::json_schema()),
+        ];
+        assert!(paths.iter().all(Vec::is_empty), "{paths:#?}");
+    }
 
     #[test]
     fn the_published_schemas_describe_the_stored_types() {

@@ -33,7 +33,9 @@ const BATCH_OVERHEAD_BYTES: u64 = 128;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Flushing {
+    /// `log.flush.interval.messages`; null if it is not set.
     pub(crate) messages: Option<u64>,
+    /// `log.flush.interval.ms`; null if it is not set.
     pub(crate) interval_ms: Option<u64>,
 }
 

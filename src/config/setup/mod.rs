@@ -25,6 +25,7 @@ pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so 
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Setup {
+    /// The settings of the user's producers.
     pub(crate) producers: Producers,
     /// The brokers' flush thresholds, if they sync periodically but not after every record.
     pub(crate) flushing: Option<Flushing>,

@@ -37,6 +37,7 @@ pub(crate) const FRAMING_BYTES: f64 = 10.0;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Producers {
+    /// The client library that the producers emulate.
     pub(crate) client: Client,
     /// Whether a configuration file described the producers.
     pub(crate) has_file: bool,
@@ -50,26 +51,40 @@ pub(crate) struct Producers {
     /// that a survey chooses, because the user described Java producers.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_java_defaults: bool,
+    /// The number of producers.
     pub(crate) count: Option<u32>,
     /// Whether `count` came from `--driver-threads`.
     pub(crate) is_one_per_thread: bool,
+    /// The size limit of a batch (`batch.size`), in bytes.
     pub(crate) batch_bytes: Option<u64>,
+    /// The most unanswered requests on one connection (`max.in.flight.requests.per.connection`).
     pub(crate) in_flight: Option<u32>,
+    /// Whether the producers are idempotent (`enable.idempotence`).
     pub(crate) idempotent: Option<bool>,
+    /// Each producer's memory for unacknowledged records (`buffer.memory`), in bytes.
     pub(crate) buffer_bytes: Option<u64>,
     /// The size of each socket's send buffer, in bytes. With 0, the kernel chooses it.
     pub(crate) send_buffer_bytes: Option<u64>,
+    /// The size limit of a request (`max.request.size`), in bytes.
     pub(crate) request_bytes_max: Option<u64>,
+    /// The most records in one batch (`batch.num.messages`).
     pub(crate) batch_records_max: Option<u64>,
+    /// The milliseconds for which a producer keeps to one partition
+    /// (`sticky.partitioning.linger.ms`).
     pub(crate) sticky_ms: Option<u64>,
+    /// Whether the producers give up on a batch after its first error.
     pub(crate) never_retries: bool,
+    /// The codec that compresses the batches (`compression.type`).
     pub(crate) compression: Codec,
+    /// The file of sample records.
     pub(crate) payload_file: Option<String>,
     /// A digest that identifies the sample records of `payload_file`.
     pub(crate) payload_digest: Option<String>,
+    /// The total size of the distinct records in `payload_file`, in bytes.
     pub(crate) distinct_payload_bytes: Option<u64>,
     #[serde(skip)]
     pub(crate) samples: Option<Arc<Samples>>,
+    /// The producers' `client.id`.
     pub(crate) client_id: Option<String>,
 }
 

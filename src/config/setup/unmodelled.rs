@@ -40,10 +40,15 @@ pub(crate) enum Effect {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ProducerLimit {
+    /// The name of the producer setting.
     pub(crate) key: String,
+    /// The setting's value, in the setting's own unit.
     pub(crate) value: u64,
+    /// The milliseconds for which a record may wait once the queue is full.
     wait_ms: u64,
+    /// The number of records that fill the queue; 0 if this setting does not count them.
     queued_records: u64,
+    /// The bytes that fill the queue; 0 if this setting does not count them.
     queued_bytes: u64,
 }
 

@@ -24,6 +24,7 @@ pub(crate) struct LogWriteBack {
 pub(crate) struct FinalSync {
     /// The brokers whose logs are on that disk, such as `broker-1`.
     pub(crate) nodes: Vec<String>,
+    /// The seconds until the sync completed or was interrupted.
     pub(crate) took_s: f64,
     /// Whether the sync completed. False if it was interrupted.
     pub(crate) has_ended: bool,

@@ -16,15 +16,18 @@ const FAILURES_MAX: u32 = 3;
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(crate) enum BlindSpot {
     FreeSpace {
+        /// The broker's id.
         broker: i32,
     },
     /// The high watermarks of this leader could not be read, so its followers' lag is unknown.
     FollowerLag {
+        /// The broker's id.
         broker: i32,
     },
     UnlistedTopics,
     HiddenTopics,
     SlowListing {
+        /// The seconds between two listings of the other topics.
         interval_s: u64,
     },
     /// A load ended before its consumers had read everything, so the remaining records were not

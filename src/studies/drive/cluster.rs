@@ -28,16 +28,19 @@ pub(crate) struct Cluster {
     pub(crate) bootstrap: String,
     /// The number of brokers that responded.
     pub(crate) brokers: u32,
+    /// The ids of the fenced brokers.
     pub(crate) fenced: Vec<i32>,
     /// The brokers that were not fenced, but did not respond.
     pub(crate) unreachable: Vec<i32>,
+    /// The number of under-replicated partitions before the load.
     pub(crate) under_replicated_partitions: usize,
     /// The round-trip time from the client to the farthest broker, in milliseconds, measured before
     /// the load.
     pub(crate) round_trip_ms: Option<f64>,
     /// The topic's replication factor; `min_isr` is likewise the topic's. Earlier releases derived
-    /// both from the number of brokers. `min_isr` is null if an existing topic does not reveal it.
+    /// both from the number of brokers.
     pub(crate) replication_factor: Option<u32>,
+    /// The topic's `min.insync.replicas`; null if an existing topic does not reveal it.
     pub(crate) min_isr: Option<u32>,
     /// Set if a broker accepted too few connections for the clients that were planned.
     pub(crate) connection_limit: Option<ConnectionLimit>,
@@ -47,9 +50,9 @@ pub(crate) struct Cluster {
     /// The number to which the load generator's threads were reduced because of the connection
     /// limit, if they were.
     pub(crate) threads_max: Option<u32>,
-    /// The number of consumer connections to each broker. `fetch_connections_wanted` is the number
-    /// that the round-trip time calls for.
+    /// The number of consumer connections to each broker.
     pub(crate) fetch_connections: u32,
+    /// The number of consumer connections to each broker that the round-trip time calls for.
     pub(crate) fetch_connections_wanted: u32,
     /// The client quotas that apply to the load, by Kafka's name for each; null if the cluster did
     /// not reveal them.
@@ -67,6 +70,7 @@ pub(crate) struct Cluster {
     /// Whether the load ran without a consumer because the user lacks the Read permission on the
     /// topic.
     pub(crate) lacks_read: bool,
+    /// What the safety checks could not observe.
     pub(crate) blind_spots: Vec<BlindSpot>,
     /// This process's share of the load (`--share`), if other processes ran the remainder.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -47,6 +47,7 @@ const COUNTS_MAX: usize = 5;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ConnectionLimit {
+    /// The broker's id.
     pub(crate) broker: i32,
     /// The number of simultaneous new connections on which the broker answered.
     pub(crate) answered: u32,

@@ -44,18 +44,23 @@ const THROTTLE_GAP_S: f64 = 2.0;
 pub(crate) enum Sign {
     /// The broker answered on existing connections, but not on new ones.
     ShutOut {
+        /// The broker's id.
         broker: i32,
     },
     Silent {
+        /// The broker's id.
         broker: i32,
     },
     UnderReplicated {
+        /// The number of partitions that are affected.
         partitions: usize,
     },
     /// This leader's high watermarks fell further and further behind the offsets that it had
     /// acknowledged.
     FollowersBehind {
+        /// The broker's id.
         broker: i32,
+        /// The backlog, in seconds of load.
         seconds: f64,
     },
     /// A quota throttled the load enough to decide the verdict, and other clients may share that
@@ -65,10 +70,12 @@ pub(crate) enum Sign {
     /// such a backlog instead, so this sign is never stored.
     #[serde(skip)]
     BehindSchedule {
+        /// The backlog, in seconds of load.
         seconds: f64,
     },
     /// Another producer wrote to the existing topic.
     ForeignRecord {
+        /// The partition's index.
         partition: i32,
     },
     /// Another run, or another process of this one (`--share`), has found that someone else writes
@@ -76,25 +83,32 @@ pub(crate) enum Sign {
     SharedTopic,
     /// One more batch could have made retention delete an application's records from this partition.
     NoRoom {
+        /// The partition's index.
         partition: i32,
+        /// The topic's `retention.bytes`.
         retention_bytes: u64,
     },
     /// This process (`--share`) had sent as much to the partition as `retention.bytes` allows without
     /// knowing who wrote the records before.
     UncheckedRecords {
+        /// The partition's index.
         partition: i32,
+        /// The topic's `retention.bytes`.
         retention_bytes: u64,
     },
     /// The topic was deleted during the load, and may have been created again.
     TopicDeleted,
     /// This number of the existing topic's partitions lack a leader or a full ISR.
     OutOfSync {
+        /// The number of partitions that are affected.
         partitions: usize,
     },
     /// The advertised address of `broker` leads to a different broker, or to one that does not know
     /// the topic.
     Misrouted {
+        /// The broker's id.
         broker: i32,
+        /// The id of the broker that answered instead; null if it is not known.
         reached: Option<i32>,
     },
 }

@@ -56,6 +56,7 @@ pub(crate) struct Record {
     /// The findings of each incident that was measured, in order.
     #[serde(default)]
     pub(super) incidents: Vec<LongOutage>,
+    /// The cluster and its faults in the short outages.
     pub(crate) plan: Plan,
     /// A description of each disk that the nodes used. Earlier releases did not store it.
     #[serde(default)]
@@ -80,6 +81,7 @@ pub(crate) struct Findings {
     /// The duration of the controller's commit in the first durability mode. Null if no outage was
     /// usable.
     pub(super) commit: Option<Commit>,
+    /// The numbers of measurements that were excluded from all values.
     pub(super) left_out: LeftOut,
     /// The latency of each client with all replicas in sync and both rules on.
     #[serde(default)]
@@ -90,6 +92,7 @@ pub(crate) struct Findings {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Healthy {
+    /// The producer or consumer that was timed.
     pub(super) client: Client,
     /// The brokers' durability mode.
     pub(super) durability: String,
@@ -102,11 +105,15 @@ pub(super) struct Healthy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Cost {
+    /// The state of the followers.
     pub(super) situation: Situation,
+    /// The rule that was switched off for the comparison.
     pub(super) rule: Rule,
+    /// The producer or consumer that was timed.
     pub(super) client: Client,
     /// The brokers' durability mode.
     pub(super) durability: String,
+    /// The statistic of which `added` is the difference.
     pub(super) statistic: Statistic,
     #[serde(flatten)]
     pub(super) added: Added,
@@ -117,7 +124,9 @@ pub(super) struct Cost {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct Wait {
+    /// The kind of outage.
     pub(super) situation: Situation,
+    /// The producer or consumer that was timed.
     pub(super) client: Client,
     /// The brokers' durability mode.
     pub(super) durability: String,

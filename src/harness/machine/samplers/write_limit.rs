@@ -16,7 +16,9 @@ pub(super) const REQUESTS: &str = "wiops";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct WriteLimits {
+    /// The limit on the bytes written per second.
     pub(crate) bytes_per_s: Option<f64>,
+    /// The limit on the write requests per second.
     pub(crate) writes_per_s: Option<f64>,
 }
 

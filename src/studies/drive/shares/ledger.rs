@@ -26,9 +26,13 @@ pub(crate) struct Ledger {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[cfg_attr(test, schemars(rename = "ShareLedgerEntry"))]
 pub(crate) struct Entry {
+    /// The partition's index.
     pub(crate) partition: usize,
+    /// The number of records.
     pub(crate) records: u64,
+    /// The offset at which the range begins.
     pub(crate) start: i64,
+    /// The first offset after the range.
     pub(crate) end: i64,
 }
 

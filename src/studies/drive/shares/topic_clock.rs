@@ -15,7 +15,9 @@ const FINE_READINGS_MS: i64 = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct EndReading {
+    /// When the request was sent, in milliseconds.
     pub(crate) sent_ms: i64,
+    /// When the response arrived, in milliseconds.
     pub(crate) answered_ms: i64,
     /// The sum of all partitions' high watermarks.
     pub(crate) records: i64,

@@ -22,6 +22,7 @@ pub(crate) enum Adjustable {
 pub(crate) struct Lowered {
     /// The default load, in the unit of `rate_bytes_per_s`.
     pub(super) from_bytes_per_s: f64,
+    /// What made the default load too high.
     pub(crate) cause: Cause,
 }
 

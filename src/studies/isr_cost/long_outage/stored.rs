@@ -113,6 +113,7 @@ pub(super) struct Extremes {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct GateCost {
+    /// The producer or consumer that was timed.
     pub(super) client: LongClient,
     /// The worst latency with the gate.
     pub(super) with_ms: f64,
