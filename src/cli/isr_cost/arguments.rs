@@ -37,7 +37,7 @@ const DEFAULT_RECORD_BYTES: u32 = 1_024;
 /// Measure the latency that the min-ISR gate and the wait for the controller add to acks=1 and
 /// acks=all
 ///
-/// Each cost is the difference between a cluster that follows KIP-966 and the same cluster with one
+/// Each cost is the difference between a cluster with both rules and the same cluster with one
 /// rule switched off. Many short outages under a light load resolve costs of a millisecond. A long
 /// outage for each --incident, under Kafka's default timeouts, then shows what the min-ISR gate costs
 /// at your load.
@@ -316,5 +316,23 @@ impl IsrCostArguments {
             executable: run::executable()?,
             options,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches as _};
+
+    use super::*;
+    use crate::config::units::show_duration;
+
+    #[test]
+    fn the_help_names_the_default_budget() {
+        let command = IsrCostArguments::augment_args(Command::new("isr-cost"));
+        let matches = command.clone().try_get_matches_from(["isr-cost", "."]).unwrap();
+        let default = IsrCostArguments::from_arg_matches(&matches).unwrap().default_budget();
+        let flag = command.get_arguments().find(|flag| flag.get_long() == Some("budget")).unwrap();
+        let help = flag.get_help().unwrap().to_string();
+        assert!(help.contains(&format!("[default: {},", show_duration(default))), "{help}");
     }
 }
