@@ -661,6 +661,7 @@ fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
         printed.contains("With --set preset=fast, fsync's p50 at 1229 MB/s is 0.25x ("),
         "{printed}"
     );
+    assert!(!printed.contains(" 8.0 "), "the comparison's own p50s are not shown: {printed}");
     assert!(!details_of(&with_slices(PRESET_SLICES / 2)).contains("preset=fast"));
 }
 

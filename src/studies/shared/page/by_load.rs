@@ -58,7 +58,8 @@ pub(crate) fn section(sides: &[Side<'_>]) -> Option<Block> {
     Some(Block::section(TITLE, vec![Block::note(note), gallery]))
 }
 
-/// Draws the p50 and the p99 without the linger, on equal axes, and marks each mode's maximum.
+/// Draws the p50 and the p99 without the linger, on equal axes, and marks each mode's maximum. A
+/// percentile that was measured at only one load gets no chart.
 fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     let series = series(sides);
     let charts = [Percentile::P50, Percentile::P99].map(|percentile| {
@@ -71,7 +72,8 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     if !p50s.has_line() {
         return None;
     }
-    let all = [&p50s.drawn[..], &p99s.drawn].concat();
+    let drawn = || charts.iter().filter(|(_, curves)| curves.has_line());
+    let all: Vec<Curve> = drawn().flat_map(|(_, curves)| curves.drawn.clone()).collect();
     let maxima: Vec<(&Series<'_>, f64)> =
         series.iter().filter_map(|series| Some((series, series.maximum()?))).collect();
     let (lowest, highest) = load_range(&all);
@@ -81,7 +83,7 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
         false => Axis::linear("offered MB/s", [end].into_iter()),
     };
     let mut pictures = Vec::new();
-    for (percentile, curves) in charts.iter().filter(|(_, curves)| !curves.drawn.is_empty()) {
+    for (percentile, curves) in drawn() {
         let title = format!("{} of acks=all, without linger", percentile.name());
         let mut picture = picture(title, &x, Axis::latency(&all)?, &curves.drawn, Vec::new());
         picture.chart.lines.extend(maxima.iter().map(|(series, maximum)| {
@@ -108,9 +110,12 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
         ),
         (!maxima.is_empty())
             .then_some("A broken vertical line marks each mode's maximum throughput."),
-        Some(match p99s.drawn.is_empty() && !p99s.omits_points {
-            true => "No p99 was measured; that needs more --budget or --max-write.",
-            false => "The p99 is not measured at every load.",
+        Some(if p99s.has_line() {
+            "The p99 is not measured at every load."
+        } else if p99s.drawn.is_empty() && !p99s.omits_points {
+            "No p99 was measured; that needs more --budget or --max-write."
+        } else {
+            "The p99 is known at one load only, and is in the tables; a curve needs --budget 10m."
         }),
         (p50s.omits_points || p99s.omits_points).then_some(NOISY_POINTS),
         Some("Thin bars show each value's uncertainty."),
@@ -226,6 +231,16 @@ mod tests {
     use super::*;
     use crate::analysis::report::document;
     use crate::studies::shared::findings::latency::Load;
+
+    #[test]
+    fn a_p99_of_one_load_is_not_charted() {
+        let stored = Path::new("fixtures/releases/ce0d03a/surveys/survey/stored");
+        let survey = Survey::load(stored).expect("a stored survey");
+        let charts = section(&[("", &survey, &Findings::of(&survey))]).expect("a chart");
+        let page = document::page("", &[charts]);
+        assert!(page.contains("p50 of acks=all") && !page.contains("p99 of acks=all"));
+        assert!(page.contains("The p99 is known at one load only"));
+    }
 
     #[test]
     fn a_noisy_p50_is_left_out_and_the_caption_says_so() {

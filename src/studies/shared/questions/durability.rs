@@ -136,10 +136,10 @@ fn tails(findings: &Findings) -> Option<String> {
     ))
 }
 
-/// Returns whether `table` only rearranges the values of [`latencies`]. Scripts still read such a
-/// table from `survey.json`.
+/// Returns whether `table` has a second value for a load of [`latencies`], or only rearranges its
+/// values. Scripts still read such a table from `survey.json`.
 pub(crate) fn is_repetition(table: &Table) -> bool {
-    matches!(table.id, "p50_ms" | "p99_ms")
+    matches!(table.id, "p50_ms" | "p99_ms" | preset::TABLE)
 }
 
 fn latencies(survey: &Survey, findings: &Findings) -> Table {

@@ -10,16 +10,18 @@ pub(super) const METHOD: &str = "The two presets run interleaved at half load wi
      retention and with segments that are small enough to expire. The first half of their slices \
      only fills the logs, so that the measured slices include the deletion or recycling of \
      segments, unless the load is too low for that.";
+pub(super) const TABLE: &str = "preset";
 pub(super) const FLAG: &str = "--set preset=fast";
 
+/// Returns the table that `survey.json` stores. The reports show only its ratio, because the
+/// comparison has smaller segments than the latency tables, and thus another p50 for the same load.
 pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
-    let recycled = presets
-        .overwritten_percent
-        .map(|percent| format!("; {percent} % of the writes under fast overwrote existing blocks"))
-        .unwrap_or_default();
     Table {
-        id: "preset",
-        title: format!("p50 of each preset at {}{recycled}", rate_text(survey, Part::Preset)),
+        id: TABLE,
+        title: format!(
+            "p50 of each preset at {}, with small segments and retention",
+            rate_text(survey, Part::Preset)
+        ),
         columns: Column::plain(&["default, ms", "fast, ms", "ratio"]),
         rows: vec![Row::new("fsync", [presets.default, presets.fast, presets.ratio()])],
         is_main: false,
@@ -27,8 +29,12 @@ pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
 }
 
 pub(super) fn gain(survey: &Survey, presets: &Presets) -> Option<String> {
+    let recycled = presets
+        .overwritten_percent
+        .map(|percent| format!("; {percent} % of its writes overwrote existing blocks"))
+        .unwrap_or_default();
     Some(format!(
-        "With {FLAG}, fsync's p50 at {} is {} that of the defaults.",
+        "With {FLAG}, fsync's p50 at {} is {} that of the defaults{recycled}.",
         rate_text(survey, Part::Preset),
         presets.ratio()?.quantity("x")
     ))
