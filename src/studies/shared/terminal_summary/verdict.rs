@@ -115,20 +115,32 @@ fn comparison(survey: &Survey, verdict: &Verdict, mode: &ModeVerdict) -> Option<
     {
         return None;
     }
-    let own = verdict
-        .fast
-        .iter()
-        .chain(&verdict.control)
-        .find(|own| own.durability == mode.durability)?;
-    let lead = "in a control run, ackmark's own brokers";
+    let [usual, fast] = [&verdict.control, &verdict.fast]
+        .map(|runs| runs.iter().find(|own| own.durability == mode.durability));
+    let own = fast.or(usual)?;
+    let lead = match fast {
+        Some(_) => "with preset=fast, ackmark's own brokers",
+        None => "in a control run, ackmark's own brokers",
+    };
     let open = "whether the machine is to blame is open";
-    let was_fast = survey.record.is_fast()
-        || verdict.fast.iter().any(|fast| fast.durability == mode.durability);
     Some(match own.outcome {
-        Outcome::Holds => format!("{lead} passed the same test on this machine"),
-        Outcome::Fails if was_fast => format!("{lead} failed here too: {}", result(own)),
+        Outcome::Holds => {
+            // The report lists both control runs, so give the outcome of the first one too.
+            let first = match fast.and(usual).map(|usual| usual.outcome) {
+                Some(Outcome::Fails) => "; with their defaults, they failed",
+                Some(Outcome::Inconclusive) => "; with their defaults, it was inconclusive",
+                Some(Outcome::Holds) | None => "",
+            };
+            format!("{lead} passed the same test on this machine{first}")
+        }
+        Outcome::Fails if fast.is_some() || survey.record.is_fast() => {
+            format!("{lead} failed here too: {}", result(own))
+        }
         Outcome::Fails => format!("{lead} failed here too, but preset=fast was not tried: {open}"),
-        Outcome::Inconclusive => format!("{open} (the control run was undecided)"),
+        Outcome::Inconclusive if fast.is_some() => {
+            format!("{open} (the control run with preset=fast was inconclusive)")
+        }
+        Outcome::Inconclusive => format!("{open} (the control run was inconclusive)"),
     })
 }
 

@@ -152,6 +152,15 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
         case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
     let answer = expect(&rolling, Fails, "own brokers passed the same test");
     assert_says(&answer.survey, &["fast control holds"]);
+    let mut summary = crate::studies::shared::questions::answer(&answer.survey);
+    for (outcome, words) in
+        [(Fails, "defaults, they failed"), (Inconclusive, "defaults, it was inconclusive")]
+    {
+        summary.verdict.as_mut().unwrap().control[0].outcome = outcome;
+        let printed = crate::studies::shared::terminal_summary::render(&answer.survey, &summary);
+        let printed = unwrapped(&printed);
+        assert!(printed.contains("with preset=fast, ackmark's") && printed.contains(words));
+    }
     assert_golden("kafka-fails", &answer.printed);
     let capped = rolling.with("--max-write 6GB --set segment_bytes=16MiB");
     let capped = expect(&capped, Fails, "whether the machine is to blame is open");
