@@ -6,7 +6,7 @@ DATA ?= .
 # Where results go: OUT/NAME/TIME.
 OUT ?= results
 # The time limit of a survey.
-BUDGET ?= 3m
+BUDGET ?= 4m
 
 # The random seed of `make torture` and `make calibrate`.
 SEED ?= 1
@@ -62,7 +62,7 @@ list_targets = awk -v only='$1' \
 ## Start here
 .PHONY: run quick build build-unoptimised unit test-quick test help help-all
 
-# run the default workload (under two minutes), survey this machine (BUDGET=3m), then run isr-cost (6m)
+# run the default workload (under two minutes), survey this machine (BUDGET=4m), then run isr-cost (6m)
 run: build
 	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET); then isr-cost, in six minutes."
 	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"

@@ -82,7 +82,7 @@ def add_arguments(group: argparse._ArgumentGroup) -> None:
 def check(harness: Harness) -> Iterator[Row]:
     options = harness.options
     surveys: list[Path] = options.surveys or []
-    flags = [f"--budget={options.budget or '3m'}", f"--out={options.out}"]
+    flags = [f"--budget={options.budget or '4m'}", f"--out={options.out}"]
     flags += [f"--only={options.only}"] if options.only else []
     for number in () if surveys else (1, 2, 3):
         rates = [f"--rates-from={first}" for first in surveys[:1]]

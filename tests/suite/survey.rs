@@ -291,6 +291,17 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
 }
 
 #[test]
+fn only_a_whole_survey_has_a_default_budget_of_four_minutes() {
+    let root = tempfile::tempdir().unwrap();
+    for (flags, words) in
+        [("--only=throughput", "takes 3m"), ("--need=1MB/s", "takes 3m"), ("--need=max", " 10m")]
+    {
+        let output = ackmark(&["survey", root.path().to_str().unwrap(), "--dry-run", flags]);
+        assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
+    }
+}
+
+#[test]
 fn a_dry_run_prints_the_plan_and_writes_nothing() {
     let root = tempfile::tempdir().unwrap();
     let epoch = std::time::SystemTime::UNIX_EPOCH;
@@ -311,7 +322,7 @@ fn a_dry_run_prints_the_plan_and_writes_nothing() {
     let output = dry_run(".");
     assert!(output.status.success(), "{output:?}");
     let plan = String::from_utf8(output.stdout).unwrap();
-    for words in ["shards per broker", "broker-3", "throughput: ", "takes 3m", "at most 90 GB"] {
+    for words in ["shards per broker", "broker-3", "throughput: ", "takes 4m", "at most 90 GB"] {
         assert!(plan.contains(words), "{words}: {plan}");
     }
     assert_eq!(dry_run("absent").status.code(), Some(2));

@@ -60,11 +60,3 @@ fn the_chart_by_load_omits_the_linger_and_marks_the_maxima_of_the_table() {
         assert!(page.contains(words), "{words}");
     }
 }
-
-#[test]
-fn a_mode_without_a_p99_still_has_its_maximum_in_that_charts_legend() {
-    let survey = "fixtures/releases/ce0d03a/surveys/survey/stored";
-    let page = output(&["report", survey, "--html", "-"]);
-    assert!(page.contains("p99 of acks=all, without linger"));
-    assert_eq!(page.matches("fsync (maximum 141 MB/s)").count(), 2);
-}

@@ -47,6 +47,10 @@ const FIRST_ROUND_S: f64 = 20.0;
 /// A survey that measures only throughput runs one round of all durability modes for each period of
 /// this many seconds in its budget.
 const THROUGHPUT_ROUND_S: f64 = 90.0;
+/// The fraction of the budget for one run at maximum throughput, in a survey that measures all
+/// maxima. The runs are short so that each is repeated, because only repeats show how far another
+/// survey's maximum may lie.
+const MAXIMUM_RUN_FRACTION: f64 = 1.0 / 120.0;
 const WARM_UP_FRACTION: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
 /// The seconds that the steady-state run needs for starting, warming up and deleting its data.
@@ -71,6 +75,9 @@ mod time_share {
     /// If the survey includes the steady-state run, the time fractions of its other long continuous
     /// runs are multiplied by this factor to make room.
     pub(crate) const BESIDE_STEADY: f64 = 0.7;
+    /// The same factor for a survey that measures all maxima. It keeps the tail-latency runs of
+    /// four minutes as long as those of three minutes without the further maxima.
+    pub(crate) const BESIDE_MAXIMA: f64 = 0.7;
     /// The fraction of the time budget for the steady-state run, or for the runs at maximum
     /// throughput, if the survey measures nothing else. The remainder is for the disk probes and
     /// for deleting data.
@@ -83,6 +90,12 @@ mod time_share {
 mod bytes_share {
     pub(crate) const HALF_TAILS: f64 = 0.35;
     pub(crate) const THROUGHPUT: f64 = 0.3;
+    /// The fractions for one repeat of each step at maximum throughput, in a survey that measures
+    /// all maxima. Each is repeated about three times.
+    pub(crate) const REPEATED_THROUGHPUT: f64 = 0.07;
+    pub(crate) const TUNED: f64 = 0.045;
+    pub(crate) const KEYED: f64 = 0.075;
+    pub(crate) const BESIDE_MAXIMA: f64 = 0.6;
     pub(crate) const STEADY: f64 = 0.3;
     pub(crate) const OTHER: f64 = 0.05;
     pub(crate) const BESIDE_STEADY: f64 = 0.6;
@@ -247,6 +260,12 @@ impl Budget {
         self.steps.contains(&step)
     }
 
+    /// Returns whether the maximum throughput is also measured under the preset `fast` and with
+    /// keyed records.
+    fn has_all_maxima(&self) -> bool {
+        self.has(Step::Keyed)
+    }
+
     fn is_only(&self, step: Step) -> bool {
         self.steps.iter().all(|own| *own == step)
     }
@@ -255,12 +274,18 @@ impl Budget {
     /// write.
     pub(crate) fn bytes(&self, step: Step) -> f64 {
         let beside_steady = if self.has(Step::Steady) { bytes_share::BESIDE_STEADY } else { 1.0 };
+        let beside_maxima = if self.has_all_maxima() { bytes_share::BESIDE_MAXIMA } else { 1.0 };
         let share = match step {
             _ if self.is_only(step) => bytes_share::ALONE,
             Step::Need => VERDICT_BYTES_FRACTION,
             Step::Steady => bytes_share::STEADY,
-            Step::HalfTails => bytes_share::HALF_TAILS * beside_steady,
+            Step::HalfTails => bytes_share::HALF_TAILS * beside_steady * beside_maxima,
+            Step::Throughput if self.has_all_maxima() => {
+                bytes_share::REPEATED_THROUGHPUT * beside_steady
+            }
             Step::Throughput => bytes_share::THROUGHPUT * beside_steady,
+            Step::Tuned => bytes_share::TUNED * beside_steady,
+            Step::Keyed => bytes_share::KEYED * beside_steady,
             _ => bytes_share::OTHER,
         };
         let extra = if step == Step::Steady { self.steady_extra_bytes } else { 0.0 };
@@ -292,16 +317,20 @@ impl Budget {
     ) -> Option<f64> {
         let budget_s = self.total.seconds;
         let beside_steady = if self.has(Step::Steady) { time_share::BESIDE_STEADY } else { 1.0 };
-        let for_tails = beside_steady * (1.0 - FIRST_ROUND_S / budget_s);
+        let beside_maxima = if self.has_all_maxima() { time_share::BESIDE_MAXIMA } else { 1.0 };
+        let for_tails = beside_steady * beside_maxima * (1.0 - FIRST_ROUND_S / budget_s);
         let each = |share: f64| measured_s(share * budget_s / runs as f64 - RUN_OVERHEAD_S);
         let timed = match step {
             Step::Need => each_run_s(budget_s, runs, self.is_only(step)),
-            Step::Preset => each(time_share::PRESET * beside_steady).min(60.0),
+            Step::Preset => each(time_share::PRESET * beside_steady * beside_maxima).min(60.0),
             Step::OtherModes => each(time_share::OTHER_MODES),
             Step::LightTails if self.has(Step::HalfTails) => {
                 each(time_share::SECOND_TAILS * for_tails)
             }
             Step::HalfTails | Step::LightTails => each(time_share::TAILS * for_tails),
+            _ if step.is_maximum() && self.has_all_maxima() => {
+                MAXIMUM_RUN_FRACTION * budget_s * beside_steady.powi(2)
+            }
             Step::Throughput if self.has(Step::Need) => budget_s / 60.0,
             Step::Throughput if self.is_only(step) => {
                 // These runs fill the budget. Allow for slow syncs and a CPU quota, or the last run
@@ -322,7 +351,7 @@ impl Budget {
             timed.min(measured_s((self.bytes(step) - fixed_bytes) / runs as f64 / bytes_per_s));
         match step {
             _ if runs == 0 => None,
-            Step::Throughput => Some(run_s.round().clamp(1.0, 60.0)),
+            _ if step.is_maximum() => Some(run_s.round().clamp(1.0, 60.0)),
             Step::Steady => Some(run_s.floor().max(STEADY_S_MIN)),
             Step::Need => Some(run_s.floor().max(1.0)),
             _ => Some(run_s.round()).filter(|seconds| *seconds >= TAIL_S_MIN),

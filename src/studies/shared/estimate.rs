@@ -1,6 +1,8 @@
 //! Estimates a metric from its value in each round, with the range in which another survey's value
 //! is expected.
 
+use std::f64::consts::FRAC_1_SQRT_2;
+
 use serde::{Deserialize, Serialize};
 
 pub(crate) use crate::analysis::statistics::biweight::ROUNDS_MIN;
@@ -11,6 +13,9 @@ use crate::analysis::statistics::{in_quadrature, repeat_factor};
 /// expected) exceeds the bottom by more than this factor. The value is a convention, and decides
 /// `too_noisy` in `survey.json`.
 pub(crate) const SPAN_MAX: f64 = 3.0;
+/// If there are too few rounds to compute a range, two values count as different only beyond this
+/// factor. The value is a convention.
+const FACTOR_WITHOUT_RANGE: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -81,7 +86,24 @@ impl Estimate {
     }
 
     pub(crate) fn is_too_noisy(&self) -> bool {
-        self.range.is_some_and(|(low, high)| high > SPAN_MAX * low)
+        self.spans_more_than(SPAN_MAX)
+    }
+
+    /// Returns whether the top of the range exceeds its bottom by more than `factor`.
+    pub(crate) fn spans_more_than(&self, factor: f64) -> bool {
+        self.range.is_some_and(|(low, high)| high > factor * low)
+    }
+
+    /// Returns the bounds of the true value of this estimate, which is a ratio of two measurements
+    /// of one survey.
+    pub(crate) fn ratio_bounds(self) -> (f64, f64) {
+        // A range predicts another survey, so it has twice this survey's variance. Narrow it to
+        // this survey's own.
+        let own = |bound: f64| self.value * (bound / self.value).powf(FRAC_1_SQRT_2);
+        match self.range {
+            Some((low, high)) => (own(low), own(high)),
+            None => (self.value / FACTOR_WITHOUT_RANGE, self.value * FACTOR_WITHOUT_RANGE),
+        }
     }
 }
 

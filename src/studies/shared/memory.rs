@@ -18,6 +18,9 @@ const SHARED_BYTES: u64 = 160 * MIB;
 /// Extrapolated from a survey of three minutes, whose results [`SHARED_BYTES`] already covers.
 const RESULT_BYTES_PER_MINUTE: f64 = 20.0 * MIB as f64;
 const COVERED_MINUTES: f64 = 3.0;
+/// The default budget, in minutes. Its last minute goes to runs at maximum throughput, whose
+/// results are few, so [`SHARED_BYTES`] covers it too.
+const DEFAULT_MINUTES: f64 = 4.0;
 /// The budget, in minutes, beyond which the results stop growing, because the short repeats
 /// (slices) then get longer instead of more numerous.
 const GROWING_MINUTES_MAX: f64 = 20.0;
@@ -77,7 +80,7 @@ impl Clusters {
 pub(crate) fn result_bytes(record: &Record) -> u64 {
     let minutes = (record.budget_s / 60.0).clamp(COVERED_MINUTES, GROWING_MINUTES_MAX);
     let bytes = (minutes - COVERED_MINUTES) * RESULT_BYTES_PER_MINUTE;
-    if record.need.is_some() { 0 } else { bytes as u64 }
+    if record.need.is_some() || minutes <= DEFAULT_MINUTES { 0 } else { bytes as u64 }
 }
 
 /// Returns the least memory in which the `workload` of `part` can run on disks, given that it has

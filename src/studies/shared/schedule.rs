@@ -11,6 +11,12 @@ use super::workloads::Part;
 
 /// The smallest budget at which a survey includes the steps `partitions` and `steady` by default.
 pub(crate) const LARGE_BUDGET: Duration = Duration::from_secs(600);
+/// The smallest budget at which a survey also measures the maxima of tuned brokers and of keyed
+/// records.
+pub(crate) const MAXIMA_BUDGET: Duration = Duration::from_secs(180);
+/// The weight of the step `throughput` beside the further maxima, with which its shorter runs are
+/// repeated as often as theirs.
+const REPEATED_THROUGHPUT_WEIGHT: f64 = 54.0;
 const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
 const UNITS_MAX: u32 = 1_000;
@@ -26,6 +32,12 @@ pub(crate) enum Step {
     Distance,
     Partitions,
     Steady,
+    /// Maximum throughput under the preset `fast`.
+    #[value(skip)]
+    Tuned,
+    /// Maximum throughput with keyed records on many partitions, under both presets.
+    #[value(skip)]
+    Keyed,
     /// The comparison runs of the `isr` step: without the min-ISR gate, and without waiting for the
     /// controller.
     #[value(skip)]
@@ -82,8 +94,10 @@ impl Cost {
 
 impl Step {
     /// The order of the steps within a round.
-    const ORDER: [Step; 10] = [
+    const ORDER: [Step; 12] = [
         Step::Throughput,
+        Step::Tuned,
+        Step::Keyed,
         Step::Rebuild,
         Step::Search,
         Step::Partitions,
@@ -115,6 +129,9 @@ impl Step {
             Step::Light,
             Step::Preset,
         ];
+        if budget >= MAXIMA_BUDGET {
+            steps.extend([Step::Tuned, Step::Keyed]);
+        }
         if budget >= LARGE_BUDGET {
             steps.extend([Step::Partitions, Step::Steady]);
         }
@@ -124,6 +141,8 @@ impl Step {
     pub(crate) fn parts(self) -> &'static [Part] {
         match self {
             Step::Throughput => &[Part::PeakCached, Part::PeakSynced],
+            Step::Tuned => &[Part::PeakFast],
+            Step::Keyed => &[Part::KeyedCached, Part::KeyedSynced, Part::KeyedFast],
             Step::LightTails => &[Part::LightTails],
             Step::HalfTails => &[Part::HalfTails],
             Step::Preset => &[Part::Preset],
@@ -149,6 +168,8 @@ impl Step {
     pub(crate) fn label(self) -> &'static str {
         match self {
             Step::Throughput => "throughput",
+            Step::Tuned => "throughput with --set preset=fast",
+            Step::Keyed => "throughput with keyed records on many partitions",
             Step::Need => "your load",
             Step::Fast => "the same load with --set preset=fast",
             Step::Lowered => "a lighter load",
@@ -171,7 +192,18 @@ impl Step {
         }
     }
 
-    /// Returns whether the step's load is derived from the measured maximum throughput.
+    /// Returns whether the step measures maximum throughputs, in runs of a fixed length.
+    pub(crate) fn is_maximum(self) -> bool {
+        self == Step::Throughput || self.is_further_maximum()
+    }
+
+    /// Returns whether the step measures a maximum from which no load is derived. A survey leaves
+    /// such a step out if it does not fit.
+    pub(crate) fn is_further_maximum(self) -> bool {
+        matches!(self, Step::Tuned | Step::Keyed)
+    }
+
+    /// Returns whether the step's load or its cost is derived from the measured maximum throughput.
     pub(crate) fn needs_rates(self) -> bool {
         !matches!(self, Step::Throughput | Step::Steady | Step::Need | Step::OtherModes)
     }
@@ -181,6 +213,8 @@ impl Step {
     fn claim(self) -> (f64, u32) {
         match self {
             Step::Throughput => (24.0, 1),
+            Step::Tuned => (28.0, 0),
+            Step::Keyed => (84.0, 0),
             Step::Search => (40.0, 0),
             Step::Rebuild => (10.0, 1),
             Step::Partitions => (14.0, 1),
@@ -249,6 +283,7 @@ impl Schedule {
         let all: Vec<_> = Step::ORDER.into_iter().filter(|step| all.contains(step)).collect();
         let weight = |step: Step| match step {
             Step::Throughput if !steps.contains(&step) => 0.0,
+            Step::Throughput if steps.contains(&Step::Keyed) => REPEATED_THROUGHPUT_WEIGHT,
             _ => step.claim().0,
         };
         let total: f64 = all.iter().map(|step| weight(*step)).sum();
@@ -331,12 +366,14 @@ impl Schedule {
         self.accounts.iter().map(|account| account.step)
     }
 
-    /// Yields the steps that have not had their minimum number of repeats.
+    /// Yields the steps that have not had their minimum number of repeats, and the further maxima
+    /// whose turn never came.
     pub(crate) fn missed(&self) -> impl Iterator<Item = Step> {
-        self.accounts
-            .iter()
-            .filter(|account| account.units < account.units_min)
-            .map(|account| account.step)
+        let is_missed = |account: &&Account| {
+            let is_wanted = account.step.is_further_maximum() && account.share > 0.0;
+            account.units < account.units_min.max(is_wanted.into())
+        };
+        self.accounts.iter().filter(is_missed).map(|account| account.step)
     }
 
     /// Yields the steps that get fewer repeats than their time allows, for lack of bytes.

@@ -106,6 +106,9 @@ pub(crate) struct Record {
     /// its data was on disk.
     #[serde(default)]
     pub(crate) write_back_s: Vec<f64>,
+    /// As `write_back_s`, for the runs with keyed records on many partitions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) keyed_write_back_s: Vec<f64>,
     /// The short measurements (slices) of the bare writer, which writes the load to the disk
     /// without brokers, by the name of the workload that it is compared with.
     #[serde(default)]
@@ -216,6 +219,7 @@ impl Record {
             outage: None,
             timeline: None,
             write_back_s: Vec::new(),
+            keyed_write_back_s: Vec::new(),
             bare: BTreeMap::new(),
             control_writes: None,
             trials: Vec::new(),

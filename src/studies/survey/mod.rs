@@ -268,9 +268,13 @@ impl Runner<'_> {
         }
         for &step in &all {
             match self.steps.planner.check(step) {
-                // A verdict does not depend on the steps that are repeated in rounds. If one of
-                // those cannot run, leave it out instead of failing the survey.
-                Err(error) if options.need.is_some() && !singles.contains(&step) => {
+                // A verdict does not depend on the steps that are repeated in rounds, and nothing
+                // depends on the further maxima. If one of those cannot run, leave it out instead
+                // of failing the survey.
+                Err(error)
+                    if step.is_further_maximum()
+                        || (options.need.is_some() && !singles.contains(&step)) =>
+                {
                     self.steps.planner.record.note(Warning::new(
                         Severity::Omission,
                         format!("{} was left out: {error}", step.label()),
@@ -486,7 +490,12 @@ impl Runner<'_> {
                 schedule.end(step);
                 continue;
             }
-            let has_ended = |(before, its_step)| before != round || its_step == Step::Throughput;
+            // The maxima of a round follow each other without a deletion, which would disturb the
+            // next one.
+            let has_ended = |(before, its_step): (usize, Step)| {
+                let follows = step.is_further_maximum() && step != its_step;
+                before != round || (its_step.is_maximum() && !follows)
+            };
             if self.is_short_of_space()
                 || (turn.is_some_and(has_ended) && self.left(end) > DELETION_COOL_DOWN)
             {
@@ -529,9 +538,10 @@ impl Runner<'_> {
         let missed = schedule.missed().map(Step::label).collect::<Vec<_>>().join(", ");
         let is_plain = self.request.options.need.is_none();
         if is_plain && !missed.is_empty() && !self.is_interrupted() {
+            let cap = if schedule.is_short_of_bytes() { " or --max-write" } else { "" };
             self.steps.planner.record.note(Warning::new(
                 Severity::Omission,
-                format!("--budget left no room for {missed}"),
+                format!("--budget{cap} left no room for {missed}"),
             ));
         }
         schedule.short_of_bytes().for_each(|step| self.steps.planner.record.note_write_cap(step));

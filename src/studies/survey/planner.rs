@@ -6,7 +6,7 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crate::config::cells::Cell;
-use crate::config::workload::Workload;
+use crate::config::workload::{PRESET, Workload};
 use crate::harness::runner::subject::broker_rings;
 use crate::kafka::types::Acks;
 use crate::studies::shared::budget::{Budget, RUN_OVERHEAD_S, warm_up_s};
@@ -19,11 +19,17 @@ use crate::studies::shared::probes::{PROBE_LENGTH, Probes};
 use crate::studies::shared::request::{Request, SurveyError};
 use crate::studies::shared::schedule::{Cost, Step};
 use crate::studies::shared::stored::Record;
-use crate::studies::shared::workloads::{PRESET_SLICES, Part, Site};
+use crate::studies::shared::workloads::{KEYED_PARTITIONS, PRESET_SLICES, Part, Site};
 
 /// The seconds for which a run at maximum throughput may always write, however low the write cap
 /// is. This covers its warm-up and two slices.
 const CUT_RUN_S_MIN: f64 = 0.3;
+/// The number of syncs for which a broker waits to create and to close one log. The value is an
+/// estimate, which keeps a disk with slow syncs from spending the budget on many partitions.
+const SYNCS_PER_LOG: f64 = 4.0;
+/// One repeat with keyed records may write the free space divided by this number. Its logs are too
+/// many for retention to bound them, and the volume may be half full.
+const KEYED_SPACE_DIVISOR: f64 = 3.0;
 /// The same writes are made without brokers (by the bare writer) once for every `BARE_EVERY`
 /// repeats of a workload.
 pub(super) const BARE_EVERY: usize = 3;
@@ -135,7 +141,10 @@ impl<'a> Planner<'a> {
     /// Returns the workloads of `step` that have at least one durability mode to measure.
     pub(super) fn parts(&self, step: Step, site: &Site) -> Vec<Part> {
         let has_mode = |part: &Part| !part.modes(self.record.need.as_ref(), &site.modes).is_empty();
-        let is_wanted = |part: &Part| self.step_s.is_none() || *part != Part::Control;
+        let is_wanted = |part: &Part| match part {
+            Part::Control => self.step_s.is_none(),
+            _ => !(part.is_tuned_maximum() && self.record.settings.contains_key(PRESET)),
+        };
         step.parts().iter().copied().filter(has_mode).filter(is_wanted).collect()
     }
 
@@ -253,17 +262,25 @@ impl<'a> Planner<'a> {
         let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
         let mut runs = parts.fold(Cost::default(), Cost::plus);
         runs.bytes *= self.record.drive.amplification();
-        if step == Step::Throughput {
-            runs.bytes = runs.bytes.min(self.fixed_bytes(step) + self.throughput_bytes());
+        if step.is_maximum() {
+            runs.bytes = runs.bytes.min(self.fixed_bytes(step) + self.throughput_bytes(step));
+        }
+        if step == Step::Keyed {
+            let logs = self.size(step).0 as f64 * f64::from(KEYED_PARTITIONS);
+            runs.seconds += logs * SYNCS_PER_LOG * self.budget.sync_s;
         }
         probes.into_iter().fold(runs, Cost::plus)
     }
 
-    /// Returns the bytes that one round of the runs at maximum throughput may write before they are
-    /// cut off.
-    pub(super) fn throughput_bytes(&self) -> f64 {
-        let (runs, bytes_per_s) = self.size(Step::Throughput);
-        self.budget.bytes(Step::Throughput).max(runs as f64 * bytes_per_s * CUT_RUN_S_MIN)
+    /// Returns the bytes that one repeat of `step`, which runs at maximum throughput, may write
+    /// before its runs are cut off.
+    pub(super) fn throughput_bytes(&self, step: Step) -> f64 {
+        let (runs, bytes_per_s) = self.size(step);
+        let bytes = self.budget.bytes(step).max(runs as f64 * bytes_per_s * CUT_RUN_S_MIN);
+        match step {
+            Step::Keyed => bytes.min(self.site.free_bytes as f64 / KEYED_SPACE_DIVISOR),
+            _ => bytes,
+        }
     }
 
     pub(super) fn probe_cost(&self) -> Cost {

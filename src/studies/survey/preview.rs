@@ -144,7 +144,8 @@ pub(crate) fn preview_on(
     runner.steps.planner.check_locked_memory(&all)?;
     // Skip the direct modes, because only a trial write can check `O_DIRECT`.
     runner.steps.planner.site.modes.retain(|mode| !mode.is_direct());
-    all.iter().try_for_each(|step| runner.steps.planner.check(*step))?;
+    let mut required = all.iter().filter(|step| !step.is_further_maximum());
+    required.try_for_each(|step| runner.steps.planner.check(*step))?;
     Ok(document::text(&blocks, document::WIDTH))
 }
 

@@ -256,7 +256,7 @@ mod tests {
         bytes_per_s: f64,
         look: impl FnOnce(&mut Steps<'_>, &[Step]) -> T,
     ) -> T {
-        let budget = Duration::from_secs(180);
+        let budget = Duration::from_secs(240);
         let request = Request {
             directories: vec![".".into()],
             budget,
@@ -288,9 +288,11 @@ mod tests {
         ] {
             planned(room, 3e8, |steps, all| {
                 steps.planner.check_room(all).unwrap();
-                let short: Vec<_> =
-                    all.iter().filter_map(|step| steps.planner.shortage(*step)).collect();
-                assert!(short.is_empty(), "{room:?}: {short:?}");
+                let mut short = all.to_vec();
+                short.retain(|step| steps.planner.shortage(*step).is_some());
+                // The logs of many partitions keep their segment size, and are left out instead.
+                let expected = (room.0 == SMALL_VOLUME).then_some(Step::Keyed);
+                assert_eq!(short, expected.as_slice(), "{room:?}");
                 assert_eq!(
                     steps.planner.cuts(all).map_or(0, |cuts| cuts.text.matches(" of ").count()),
                     cuts,

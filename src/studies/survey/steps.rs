@@ -356,10 +356,10 @@ impl<'a> Steps<'a> {
             }
             if self.planner.parts(step, &site).contains(&part) {
                 let workload = self.planner.workload(part, &site)?;
-                let run_bytes = self.planner.throughput_bytes().min(self.bytes_left())
-                    / self.planner.size(step).0 as f64;
                 let mut method = part.method(match step {
-                    Step::Throughput => {
+                    _ if step.is_maximum() => {
+                        let run_bytes = self.planner.throughput_bytes(step).min(self.bytes_left())
+                            / self.planner.size(step).0 as f64;
                         let record = &self.planner.record;
                         let writes = workload
                             .cells()
@@ -438,10 +438,11 @@ impl<'a> Steps<'a> {
             .and_then(|cached| self.planner.workload(Part::PeakSynced, &cached.site).ok());
         let mut record = self.planner.record.clone();
         let sessions = &mut self.sessions.open;
-        if let Some(cached) = sessions.get(&Part::PeakCached) {
-            let times = cached.session.write_backs();
-            record.write_back_s = times.iter().map(Duration::as_secs_f64).collect();
-        }
+        [record.write_back_s, record.keyed_write_back_s] = [Part::PeakCached, Part::KeyedCached]
+            .map(|part| {
+                let times = sessions.get(&part).map_or(&[][..], |open| open.session.write_backs());
+                times.iter().map(Duration::as_secs_f64).collect()
+            });
         let write_back_s =
             |part| Some(sessions.get(&part)?.session.write_backs().first()?.as_secs_f64());
         record.need_write_back_s = write_back_s(Part::Need).or(write_back_s(Part::OtherModes));

@@ -5,11 +5,11 @@ use std::path::Path;
 
 use super::{details_of, unwrapped};
 use crate::analysis::report::document;
-use crate::studies::shared::questions::{answer, mode_label};
+use crate::studies::shared::questions::{answer, mode_label, rate_text};
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::summary::{Entry, Summary, number};
 use crate::studies::shared::terminal_summary;
-use crate::studies::shared::workloads::Part;
+use crate::studies::shared::workloads::{KEYED_PARTITIONS, Part};
 
 /// A value of the report, in the form in which the summary would state it without any doubt.
 struct Value {
@@ -41,55 +41,55 @@ fn values(summary: &Summary, id: &str) -> Vec<Value> {
     values
 }
 
-/// Returns the rows of the summary's table, each with its durability mode, its `acks` setting and
-/// its entries.
-fn summary_rows(printed: &str) -> Vec<(&str, &str, Vec<&str>)> {
-    let lines = printed.lines().skip_while(|line| !line.starts_with("acks="));
+/// Returns the entries of the summary's table, each with its `acks` setting, the label of its row and
+/// its durability mode.
+fn summary_entries(printed: &str) -> Vec<[&str; 4]> {
+    fn split(line: &str) -> Vec<&str> {
+        line.split("  ").map(str::trim).filter(|entry| !entry.is_empty()).collect()
+    }
+    let lines: Vec<&str> = printed.lines().collect();
+    let is_first = |line: &&str| line.starts_with("acks=") && line.contains("  ");
+    let Some(first) = lines.iter().position(is_first) else { return Vec::new() };
+    let modes = split(lines[first - 1]);
     let mut acks = "";
-    let mut rows = Vec::new();
-    for line in lines.take_while(|line| line.starts_with("acks=") || line.starts_with(' ')) {
-        let mut entries: Vec<&str> = line.split("  ").map(str::trim).collect();
-        entries.retain(|entry| !entry.is_empty());
-        if line.starts_with("acks=") {
+    let mut all = Vec::new();
+    for line in lines[first..].iter().take_while(|line| is_first(line) || line.starts_with(' ')) {
+        let mut entries = split(line);
+        if is_first(line) {
             acks = entries.remove(0);
         }
-        rows.push((entries.remove(0), acks, entries));
+        let label = entries.remove(0);
+        assert_eq!(entries.len(), modes.len(), "{label}\n{printed}");
+        all.extend(modes.iter().zip(entries).map(|(mode, entry)| [acks, label, *mode, entry]));
     }
-    rows
+    all
 }
 
 /// Asserts that each bare number in the `printed` summary's table is the report's value for the same
-/// row and column, and that the report does not doubt it. Returns the number of doubted values in
-/// those rows of the report.
-fn assert_same_table(
-    survey: &Survey,
-    printed: &str,
-    latencies: &[Value],
-    maxima: &[Value],
-) -> usize {
-    let mut rows = Vec::new();
-    for (mode, acks, entries) in summary_rows(printed) {
-        let label = format!("{mode}, {acks}");
-        let of_row = latencies.iter().filter(|value| value.row == label);
-        let maximum = maxima.iter().filter(|value| value.row == mode && value.column == "MB/s");
-        let own: Vec<&Value> = of_row.chain(maximum.filter(|_| acks == "acks=all")).collect();
-        rows.push((label, entries, own));
+/// metric and mode, and that the report does not doubt it. Returns the number of those values that
+/// the report doubts.
+fn assert_same_table(survey: &Survey, summary: &Summary, printed: &str) -> usize {
+    let reported = ["latency_ms", "throughput", "further_throughput"].map(|id| values(summary, id));
+    let light = format!(" at {},", rate_text(survey, Part::Light));
+    let mut is_keyed = false;
+    let mut doubted = 0;
+    for [acks, label, mode, entry] in summary_entries(printed) {
+        is_keyed |= label.ends_with(&format!(" {KEYED_PARTITIONS} partitions"));
+        let load = if label.contains(&light) { "light" } else { "half" };
+        let (row, column) = match (&label[..3], is_keyed) {
+            ("max", false) => (mode.to_owned(), "MB/s".to_owned()),
+            ("max", true) => (mode.to_owned(), "keyed".to_owned()),
+            ("tun", false) => (mode.to_owned(), "preset=fast".to_owned()),
+            ("tun", true) => (mode.to_owned(), "keyed, preset=fast".to_owned()),
+            (percentile, _) => (format!("{mode}, {acks}"), format!("{load}, {percentile}")),
+        };
+        let mut all = reported.iter().flatten();
+        let value = all.find(|value| value.row == row && value.column == column);
+        let is_sure = value.is_some_and(|value| value.number == entry && !value.is_doubted);
+        assert!(is_sure || entry.parse::<f64>().is_err(), "{row}: {column}\n{printed}");
+        doubted += usize::from(value.is_some_and(|value| value.is_doubted));
     }
-    let reported: Vec<&Value> = rows.iter().flat_map(|(_, _, own)| own.iter().copied()).collect();
-    // The summary has the p99 of only one load, and no empty columns.
-    let tail = if survey.cells(Part::Half).is_empty() { "light, p99" } else { "half, p99" };
-    let mut columns = vec!["light, p50", "light, p99", "half, p50", "half, p99", "MB/s"];
-    columns.retain(|column| *column == tail || !column.ends_with("p99"));
-    columns.retain(|column| reported.iter().any(|value| value.column == *column));
-    for (label, entries, own) in &rows {
-        assert_eq!(entries.len(), columns.len(), "{label}: {columns:?}\n{printed}");
-        for (entry, column) in entries.iter().zip(&columns) {
-            let value = own.iter().find(|value| value.column == *column);
-            let is_sure = value.is_some_and(|value| value.number == *entry && !value.is_doubted);
-            assert!(is_sure || entry.parse::<f64>().is_err(), "{label}: {column}\n{printed}");
-        }
-    }
-    reported.iter().filter(|value| value.is_doubted).count()
+    doubted
 }
 
 /// Asserts that the summary states no value bare that the report doubts, and returns how many
@@ -97,8 +97,8 @@ fn assert_same_table(
 pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
     let printed = document::text(&terminal_summary::answer(survey, summary), 200);
     let text = unwrapped(&printed);
-    let [latencies, maxima] = ["latency_ms", "throughput"].map(|id| values(summary, id));
-    let mut checked = assert_same_table(survey, &printed, &latencies, &maxima);
+    let latencies = values(summary, "latency_ms");
+    let mut checked = assert_same_table(survey, summary, &printed);
 
     let deciding =
         summary.verdict.as_ref().and_then(|verdict| verdict.deciding_modes().first().copied());
@@ -107,10 +107,6 @@ pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
         ("throughput", Some("fsync"), "MB/s", "fsync's maximum,"),
         ("verdict", deciding, "p99, ms", "; p99"),
         ("verdict", deciding, "p99, ms", ", p99"),
-        ("events_ms", Some("both, page cache, KIP-966"), "acks=all writes", "writes waited"),
-        ("events_ms", Some("both, page cache, KIP-966"), "acks=1 reads", "reads waited"),
-        ("preset", Some("fsync"), "fast, ms", " was"),
-        ("preset", Some("fsync"), "default, ms", "instead of"),
     ] {
         for value in values(summary, id) {
             if Some(value.row.as_str()) == row && value.column == column && value.is_doubted {
@@ -136,7 +132,7 @@ pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
     };
     let headline =
         text.strip_prefix("fsync adds ").and_then(|rest| rest.split(" to the p50").next());
-    let costs = headline.into_iter().flat_map(|costs| costs.split("MB/s and "));
+    let costs = headline.into_iter().flat_map(|costs| costs.split(" and "));
     let columns = ["light, p50", "half, p50"].into_iter().filter(|column| {
         latencies.iter().any(|value| value.row == "fsync, acks=all" && value.column == *column)
     });

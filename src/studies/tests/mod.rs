@@ -205,6 +205,18 @@ fn slow_syncs_shorten_the_runs_at_full_speed_so_that_every_mode_gets_one() {
 }
 
 #[test]
+fn the_further_maxima_leave_the_lengths_of_other_runs_as_they_were() {
+    let budget = |seconds, steps: &[Step]| Budget::new(Cost { seconds, bytes: 250e9 }, steps);
+    let default = budget(240.0, &Step::within(Duration::from_secs(240)));
+    let run_s = |step, runs| default.run_s(step, runs, 1e8, 0.0);
+    assert_eq!([run_s(Step::HalfTails, 6), run_s(Step::Preset, 2)], [9.0, 5.0].map(Some));
+    assert_eq!([run_s(Step::Throughput, 3), run_s(Step::Keyed, 5)], [Some(2.0); 2]);
+    // A history tracks these runs if `--only` leaves out the latency.
+    let only = budget(180.0, &[Step::Throughput, Step::Isr]);
+    assert_eq!(only.run_s(Step::Throughput, 3, 1e8, 0.0), Some(5.0));
+}
+
+#[test]
 fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
     let budget = |bytes, bytes_per_s| {
         let mut budget = Budget::new(Cost { seconds: 600.0, bytes }, &Step::within(LARGE_BUDGET));
@@ -225,7 +237,10 @@ fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
 
 /// Runs a schedule to its end, and returns the number of repeats of each step and their total cost.
 fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>, Cost) {
-    let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, &cost);
+    // The weights of the further maxima assume their real costs, which these tests do not give.
+    let mut steps = Step::within(BUDGET);
+    steps.retain(|step| !step.is_further_maximum());
+    let mut schedule = Schedule::new(&steps, false, allowed, &cost);
     let (mut spent, mut counts) = (Cost::default(), BTreeMap::<Step, u32>::new());
     while let Some((_, step)) =
         schedule.next(Duration::from_secs_f64(allowed.seconds - spent.seconds))
@@ -235,6 +250,18 @@ fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>
         *counts.entry(step).or_default() += 1;
     }
     (counts, spent)
+}
+
+#[test]
+fn a_further_maximum_that_never_fits_is_missed_and_delays_nothing() {
+    let cost = |step| Cost { seconds: if step == Step::Keyed { 500.0 } else { 1.0 }, bytes: 1.0 };
+    let mut schedule =
+        Schedule::new(&Step::within(BUDGET), false, Cost { seconds: 100.0, bytes: 1e9 }, cost);
+    for left_s in (1..=100).rev() {
+        let (_, step) = schedule.next(Duration::from_secs(left_s)).expect("a short step");
+        schedule.record(step, cost(step));
+    }
+    assert_eq!(schedule.missed().collect::<Vec<_>>(), [Step::Keyed]);
 }
 
 #[test]
@@ -349,7 +376,7 @@ fn printed_summary(survey: &Survey) -> String {
 
 /// Asserts the size of a summary. One without a verdict is longer, because of its table's notes.
 fn assert_fits_screen(survey: &Survey, printed: &str) {
-    let lines_max = if survey.record.need.is_some() { 24 } else { 29 };
+    let lines_max = if survey.record.need.is_some() { 24 } else { 27 };
     assert!(
         printed.lines().count() <= lines_max && printed.lines().all(|line| line.len() <= 80),
         "{printed}"
@@ -414,7 +441,7 @@ fn a_noisy_throughput_shows_its_value_with_a_mark() {
     };
     *repeats = (0..6).map(at).collect();
     let summary = questions::answer(&survey);
-    let rate = summary.findings.peaks[0].megabytes_per_s.expect("a figure");
+    let rate = summary.findings.usual_maximum(DurabilityMode::PageCache).expect("a figure");
     assert!(details_of(&survey).contains("? very noisy"));
     assert_says(&survey, &[&format!("58? {}", rate.range_text())]);
 }
@@ -662,7 +689,7 @@ fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
         "{printed}"
     );
     assert!(!printed.contains(" 8.0 "), "the comparison's own p50s are not shown: {printed}");
-    assert!(!details_of(&with_slices(PRESET_SLICES / 2)).contains("preset=fast"));
+    assert!(!details_of(&with_slices(PRESET_SLICES / 2)).contains("With --set preset=fast"));
 }
 
 #[test]
@@ -733,16 +760,8 @@ fn the_summary_gives_the_whole_outage_of_one_follower() {
 #[test]
 fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
     for (cached_us, words, asks_for_more_time) in [
-        (
-            50_000,
-            "adds an unknown amount at 2.0 MB/s (0.39 ms with it and 50 ms without: an impossible",
-            true,
-        ),
-        (
-            380,
-            "adds an undecided amount at 2.0 MB/s (0.39 ms with it and 0.38 ms without: too few",
-            true,
-        ),
+        (50_000, "adds an unknown amount at 2.0 MB/s (an impossible result)", true),
+        (380, "adds an undecided amount at 2.0 MB/s (too few measurements)", true),
         (90, "adds roughly 0.30 ms at 2.0 MB/s", false),
     ] {
         let mut survey = sliced_into(1, |_, _| {});

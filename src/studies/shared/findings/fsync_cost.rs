@@ -1,8 +1,6 @@
 //! Computes the latency that fsync adds to a p50, and how certain that difference is. Also detects
 //! when the added time is mostly a wait for a CPU, and so says little about the disk.
 
-use std::f64::consts::FRAC_1_SQRT_2;
-
 use super::Findings;
 use super::latency::{Load, Writer};
 use crate::kafka::types::Acks;
@@ -12,9 +10,6 @@ use crate::studies::shared::estimate::Estimate;
 /// The mean number of syncs for which a record waits: half of the sync that is under way, and then
 /// its own.
 const SYNCS_PER_RECORD: f64 = 1.5;
-/// If there are too few slices (short repeats) to compute a range, two p50s count as different only
-/// beyond this factor. The value is a convention.
-const FACTOR_WITHOUT_RANGE: f64 = 2.0;
 
 /// The p50 of one writer (a producer, or plain writes without brokers) at one load, in the
 /// durability modes `fsync` and `page-cache`.
@@ -45,13 +40,7 @@ impl Certainty {
     /// Judges the `ratio` of fsync's p50 to the page cache's. `is_uncertain` says whether either p50
     /// is uncertain.
     fn of(ratio: Estimate, is_uncertain: bool) -> Certainty {
-        // A range predicts another survey, so it has twice this survey's variance. Narrow it to
-        // this survey's own.
-        let own = |bound: f64| ratio.value * (bound / ratio.value).powf(FRAC_1_SQRT_2);
-        let (low, high) = match ratio.range {
-            Some((low, high)) => (own(low), own(high)),
-            None => (ratio.value / FACTOR_WITHOUT_RANGE, ratio.value * FACTOR_WITHOUT_RANGE),
-        };
+        let (low, high) = ratio.ratio_bounds();
         if high < 1.0 {
             Certainty::Impossible
         } else if low <= 1.0 && ratio.range.is_none() {

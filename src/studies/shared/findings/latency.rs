@@ -47,6 +47,8 @@ pub(crate) struct Latency {
     pub(crate) p50: Option<Figure>,
     /// The p50 divided by the p50 of the same load and writer in `page-cache` mode.
     pub(crate) ratio: Option<Figure>,
+    /// The p50 divided by the p50 of the same load and writer in `fsync` mode.
+    pub(crate) ratio_to_fsync: Option<Figure>,
     /// The fraction of the p50 that was spent waiting for the followers' syncs.
     pub(crate) sync_share: Option<f64>,
     /// The fraction of a typical short repeat's time during which some thread was waiting for a
@@ -146,7 +148,7 @@ impl Latency {
     ) -> Latency {
         let series = writer.series(survey, load, mode);
         let p50 = series.p50();
-        let cached = writer.series(survey, load, DurabilityMode::PageCache).p50();
+        let ratio_to = |base| Some(p50?.over(writer.series(survey, load, base).p50()?));
         let tail = load.unbroken_runs().and_then(|part| match survey.record.method {
             Method::Slices => Some(TailLatency::of_slices(&series, drift)),
             Method::UnbrokenRuns => {
@@ -158,7 +160,8 @@ impl Latency {
             mode,
             writer,
             p50: p50.map(|p50| p50.widened(drift)),
-            ratio: p50.zip(cached).map(|(own, cached)| own.over(cached)),
+            ratio: ratio_to(DurabilityMode::PageCache),
+            ratio_to_fsync: ratio_to(DurabilityMode::Fsync),
             sync_share: writer.cell(survey, load.slices(), mode).and_then(sync_share),
             queued_share: writer.cell(survey, load.slices(), mode).and_then(queued_share),
             tail: tail.unwrap_or_default(),

@@ -5,16 +5,20 @@ pub(crate) mod drift;
 pub(crate) mod fsync_cost;
 pub(crate) mod latency;
 pub(crate) mod load_curve;
+pub(crate) mod maxima;
 pub(crate) mod outages;
 pub(crate) mod scale;
 pub(crate) mod stalls;
 pub(crate) mod throughput;
+pub(crate) mod trade_offs;
 pub(crate) mod verdict;
 
 use self::latency::{Latency, Load, Presets, Writer};
+use self::maxima::{Maximum, Scenario};
 use self::outages::Outages;
 use self::scale::{Partitions, Steady};
 use self::throughput::Peak;
+use super::figure::Figure;
 use super::plan::REPLICAS;
 use super::slices::kept;
 use super::stored::Survey;
@@ -35,6 +39,7 @@ pub(crate) struct Findings {
     pub(crate) presets: Presets,
     /// The number of stalls in all long continuous runs at a fixed rate.
     pub(crate) stall_count: u64,
+    pub(crate) maxima: Vec<Maximum>,
     pub(crate) peaks: Vec<Peak>,
     pub(crate) outages: Outages,
     /// The latency with the usual number of partitions, and with many partitions.
@@ -45,15 +50,17 @@ pub(crate) struct Findings {
 impl Findings {
     pub(crate) fn of(survey: &Survey) -> Findings {
         let drift = drift::of(survey);
+        let steady = Steady::of(survey);
         Findings {
             drift,
             latencies: Latency::all(survey, drift),
             presets: Presets::of(survey),
             stall_count: stalls::count(survey),
+            maxima: Maximum::all(survey, steady.as_ref(), drift),
             peaks: ALL_MODES.into_iter().filter_map(|mode| Peak::of(survey, mode, drift)).collect(),
             outages: Outages::of(survey, drift),
             partitions: Partitions::both(survey, drift),
-            steady: Steady::of(survey),
+            steady,
         }
     }
 
@@ -65,6 +72,16 @@ impl Findings {
     ) -> Option<&Latency> {
         let key = (load, mode, writer.into());
         self.latencies.iter().find(|latency| (latency.load, latency.mode, latency.writer) == key)
+    }
+
+    pub(crate) fn maximum(&self, scenario: Scenario, mode: DurabilityMode) -> Option<&Maximum> {
+        self.maxima.iter().find(|maximum| (maximum.scenario, maximum.mode) == (scenario, mode))
+    }
+
+    /// Returns the maximum throughput of `mode` in MB/s, with the survey's own partitions and
+    /// settings.
+    pub(crate) fn usual_maximum(&self, mode: DurabilityMode) -> Option<Figure> {
+        Some(self.maximum(Scenario::Usual, mode)?.megabytes_per_s)
     }
 
     pub(crate) fn peak(&self, mode: DurabilityMode) -> Option<&Peak> {

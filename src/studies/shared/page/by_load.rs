@@ -195,7 +195,7 @@ fn load_range(curves: &[Curve]) -> (f64, f64) {
 impl Series<'_> {
     /// Returns the mode's maximum throughput in MB/s, if it was measured.
     fn maximum(&self) -> Option<f64> {
-        Some(self.findings.peak(self.mode)?.megabytes_per_s?.value())
+        Some(self.findings.usual_maximum(self.mode)?.value())
     }
 
     /// Returns the CSS classes and the name of the mode in a legend.

@@ -202,7 +202,18 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> 
         ("your", &[Part::Need, Part::OtherModes, Part::Rebuild]),
         ("light", &[Part::LightTails]),
         ("half", &[Part::HalfTails]),
-        ("full", &[Part::PeakCached, Part::PeakSynced, Part::Steady]),
+        (
+            "full",
+            &[
+                Part::PeakCached,
+                Part::PeakSynced,
+                Part::PeakFast,
+                Part::KeyedCached,
+                Part::KeyedSynced,
+                Part::KeyedFast,
+                Part::Steady,
+            ],
+        ),
     ];
     [STOLEN, THROTTLED].into_iter().filter_map(move |cause| {
         let is_hit = |parts: &[Part]| {

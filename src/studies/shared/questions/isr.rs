@@ -42,7 +42,7 @@ pub(super) fn section(survey: &Survey, outages: &Outages) -> Section {
     }
 }
 
-/// Returns the summary's lines on both followers being paused, if that was measured.
+/// Returns the report's lines on both followers being paused, if that was measured.
 pub(crate) fn min_isr_lines(outages: &Outages, outage: Outage) -> Option<String> {
     let (held, _) = outages.both_in_page_cache()?;
     let Outage { away_ms, lag_ms, .. } = outage;

@@ -7,6 +7,7 @@ mod distance;
 pub(crate) mod drive;
 pub(crate) mod durability;
 pub(crate) mod isr;
+pub(crate) mod maxima;
 pub(crate) mod preset;
 pub(crate) mod reasons;
 pub(crate) mod rolls;

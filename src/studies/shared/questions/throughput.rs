@@ -1,6 +1,6 @@
 //! Describes and tabulates the maximum throughput of each durability mode.
 
-use super::{counted, drive, mode_label};
+use super::{counted, drive, maxima, mode_label};
 use crate::config::units::show_size;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::figure::Figure;
@@ -10,6 +10,8 @@ use crate::studies::shared::judge::decision::Decision;
 use crate::studies::shared::judge::limits::in_words;
 use crate::studies::shared::judge::max_throughput::Round;
 use crate::studies::shared::plan::RECORD_BYTES;
+use crate::studies::shared::segments::MIB;
+use crate::studies::shared::settings;
 use crate::studies::shared::stored::Record;
 use crate::studies::shared::summary::{Column, Entry, Metric, Row, Section, Table, number};
 use crate::studies::shared::workloads::{ALL_MODES, Part};
@@ -29,8 +31,7 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
      break, with retention. The page cache is written back throughout, and its time includes the \
      write-back that is left at the end; the disk is its limit if that takes a quarter of the \
      time. A thread is busy while it runs or waits for a CPU. The limit is named by the same \
-     rules as in a verdict. In the tables, \"driver\" is the load generator. A follower fetches \
-     1 MiB of a partition and syncs it before it fetches again.";
+     rules as in a verdict. In the tables, \"driver\" is the load generator.";
 
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode sustain, and what limits it?";
@@ -45,13 +46,15 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         .peaks
         .iter()
         .filter_map(|peak| {
-            Some(format!("{} {} MB/s", mode_label(peak.mode.name()), peak.megabytes_per_s?.text()))
+            let rate = findings.usual_maximum(peak.mode)?.text();
+            Some(format!("{} {rate} MB/s", mode_label(peak.mode.name())))
         })
         .collect();
     answers.extend(
         (!carried.is_empty()).then(|| format!("The brokers sustain: {}.", carried.join(", "))),
     );
-    answers.extend(findings.peak(DurabilityMode::PageCache).and_then(|peak| intake(record, peak)));
+    answers.extend(maxima::doubts(findings));
+    answers.extend(intake(record, findings));
     answers.extend(findings.peaks.first().map(|_| burst(record)));
 
     let mut rates = Vec::new();
@@ -62,7 +65,7 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         let peak = findings.peak(mode);
         if peak.is_some() || record.modes.iter().any(|name| name == mode.name()) {
             let rounds = peak.map_or(&[][..], |peak| &peak.rounds);
-            let rate = peak.and_then(|peak| peak.megabytes_per_s);
+            let rate = findings.usual_maximum(mode);
             let percent = peak.and_then(|peak| peak.percent_of_disk);
             rates.push(Row::new(
                 label,
@@ -78,7 +81,7 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         ("% of the disk's", Metric::Other),
         ("limited by", Metric::Other),
     ];
-    let tables = vec![
+    let mut tables = vec![
         Table {
             id: "throughput",
             title: title(&findings.peaks)
@@ -110,7 +113,26 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
             is_main: false,
         },
     ];
-    Section { question, answers, tables, method: METHOD.to_owned() }
+    tables.extend(maxima::table(record, findings));
+    let method = [METHOD, &follower(record), maxima::METHOD].join(" ");
+    Section { question, answers, tables, method }
+}
+
+/// Says how the followers of this survey's brokers fetch.
+fn follower(record: &Record) -> String {
+    let is_pipelined = match record.settings.contains_key("fetch_pipeline") {
+        true => record.has_setting("fetch_pipeline", "pipelined"),
+        false => record.is_fast(),
+    };
+    if is_pipelined {
+        return "A follower receives further records while it syncs the earlier ones.".to_owned();
+    }
+    let bytes = settings::size(&record.settings, "replica_fetch_bytes_max").unwrap_or(MIB);
+    format!(
+        "Except under preset=fast, a follower fetches {} of a partition and syncs it before it \
+         fetches again.",
+        show_size(bytes)
+    )
 }
 
 /// Returns whether the tables mark a share of the CPU time at `peak` as uncertain.
@@ -157,7 +179,8 @@ fn title(peaks: &[Peak]) -> Option<String> {
 
 /// Formats the rate that the page cache accepts until it is full, if that is clearly above its
 /// throughput.
-fn intake(record: &Record, peak: &Peak) -> Option<String> {
+fn intake(record: &Record, findings: &Findings) -> Option<String> {
+    let peak = findings.peak(DurabilityMode::PageCache)?;
     if record.write_back_s.is_empty() {
         return Some("The page cache's throughput does not include its write-back.".to_owned());
     }
@@ -165,7 +188,7 @@ fn intake(record: &Record, peak: &Peak) -> Option<String> {
     let offered = record.plan.page_cache_per_s.map(|rate| f64::from(rate) * RECORD_BYTES / 1e6);
     let offered =
         offered.map(|rate| format!(" of {} MB/s offered", number(rate))).unwrap_or_default();
-    (intake.value() > INTAKE_NOTED * peak.megabytes_per_s?.value()).then(|| {
+    (intake.value() > INTAKE_NOTED * findings.usual_maximum(peak.mode)?.value()).then(|| {
         format!("Until it is full, the page cache takes {}{offered}.", intake.quantity(" MB/s"))
     })
 }

@@ -49,19 +49,19 @@ impl Doubts {
 /// Returns whether `--max-write`, and not `--budget`, set how long or how often `part` ran. Returns
 /// `None` if that is unknown.
 fn was_limited_by_write_cap(survey: &Survey, part: Part) -> Option<bool> {
-    if matches!(part, Part::PeakCached | Part::PeakSynced) && was_maximum_cut_off(survey) {
+    if part.is_maximum() && was_cut_off(survey, part) {
         return Some(true);
     }
     Some(survey.record.limited_by_max_write.as_ref()?.contains(part.name()))
 }
 
-/// Returns whether a run at maximum throughput was faster than expected, and so had written its
-/// part of the write cap before its planned end.
-fn was_maximum_cut_off(survey: &Survey) -> bool {
+/// Returns whether a run of `part` at maximum throughput was faster than expected, and so had
+/// written its part of the write cap before its planned end.
+fn was_cut_off(survey: &Survey, part: Part) -> bool {
     let planned = survey
-        .result(Part::PeakSynced)
+        .result(part)
         .and_then(|result| duration_from_str(result.workload.load.get("duration")?.as_str()?).ok());
-    let mut runs = survey.cells(Part::PeakSynced).iter().flat_map(|cell| &cell.repeats);
+    let mut runs = survey.cells(part).iter().flat_map(|cell| &cell.repeats);
     planned.is_some_and(|planned| {
         runs.any(|run| run.measured_s < CUT_OFF_FRACTION * planned.as_secs_f64())
     })

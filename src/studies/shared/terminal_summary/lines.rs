@@ -44,8 +44,13 @@ pub(super) fn step(advice: &str) -> String {
 /// Inserts `load` in brackets after the name with which the sentence on a `limit` begins, as in
 /// `drive bandwidth (at 80 MB/s). 3 copies of the load need 243 MB/s`.
 pub(super) fn limit_at(limit: &str, load: &str) -> String {
-    let (name, evidence) = limit.split_at(limit.find(". ").unwrap_or(limit.len()));
+    let (name, evidence) = split_limit(limit);
     format!("{name} (at {load}){evidence}")
+}
+
+/// Splits the sentence on a `limit` after the name with which it begins.
+pub(super) fn split_limit(limit: &str) -> (&str, &str) {
+    limit.split_at(limit.find(". ").unwrap_or(limit.len()))
 }
 
 pub(super) fn p99_limit(need: &Need) -> String {

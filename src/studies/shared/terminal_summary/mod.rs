@@ -6,6 +6,7 @@
 
 mod busy;
 mod capacity;
+mod decision;
 mod delay;
 mod doubts;
 mod lines;
@@ -15,6 +16,7 @@ mod plain;
 mod shares;
 mod verdict;
 
+use self::plain::Cut;
 use super::disks;
 use super::questions::{cautions, drive, durability, isr, labelled_runs};
 use super::stored::Survey;
@@ -27,13 +29,29 @@ const WIDTH: usize = 80;
 pub(crate) const DETAILS_WIDTH: usize = 100;
 const STALL_ROWS: usize = 10;
 const CAUTIONS_MAX: usize = 3;
+/// The most lines of a summary without a verdict. Three more say where the details are.
+const PLAIN_LINES_MAX: usize = 27;
 
 /// Returns the summary, with which the HTML report begins too.
 pub(crate) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
+    answer_without(survey, summary, cuts(survey, summary))
+}
+
+/// Returns what a summary without a verdict leaves to the report, in order to fit its lines.
+fn cuts(survey: &Survey, summary: &Summary) -> &'static [Cut] {
+    let all: &[Cut] = if summary.verdict.is_none() { &Cut::IN_ORDER } else { &[] };
+    let fits = |cuts: &&[Cut]| {
+        let text = document::text(&answer_without(survey, summary, cuts), WIDTH);
+        text.lines().count() <= PLAIN_LINES_MAX
+    };
+    (0..all.len()).map(|count| &all[..count]).find(fits).unwrap_or(all)
+}
+
+fn answer_without(survey: &Survey, summary: &Summary, cuts: &[Cut]) -> Vec<Block> {
     let (mut blocks, mut lines) = match (&summary.verdict, &survey.record.capacity) {
         (Some(verdict), Some(found)) => capacity::answer(survey, verdict, found),
         (Some(verdict), None) => verdict::answer(survey, verdict),
-        (None, _) => plain::answer(survey, &summary.findings),
+        (None, _) => plain::answer(survey, &summary.findings, cuts),
     };
     // The disks, their other work and the warnings about syncs qualify what was tested, so they
     // follow the line *Tested*. They are never left out.

@@ -1,10 +1,10 @@
-//! Builds the report section "Details of the runs", with the facts about a verdict's runs that
+//! Builds the report section "Details of the runs", with the facts about a survey's runs that
 //! neither its summary nor its stored tables have.
 //!
-//! Nothing here states an outcome or names a limit, since the summary does that.
+//! Nothing here states a verdict's outcome or names its limit, since the summary does that.
 
 use super::lines::{Line, stacked};
-use super::{WIDTH, labelled};
+use super::{WIDTH, cuts, labelled, plain};
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::culprit::culprit;
@@ -25,12 +25,13 @@ use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::summary::{Summary, number};
 use crate::studies::shared::workloads::{Part, mode_named};
 
-/// Returns the section, which is empty for a survey without `--need`.
 pub(crate) fn section(survey: &Survey, summary: &Summary) -> Block {
     let blocks = match (&summary.verdict, &survey.record.capacity) {
         (Some(verdict), Some(found)) => of_search(survey, verdict, found),
         (Some(verdict), None) => of_verdict(survey, verdict),
-        (None, _) => Vec::new(),
+        (None, _) => {
+            vec![labelled(plain::details(survey, &summary.findings, cuts(survey, summary)))]
+        }
     };
     Block::section("Details of the runs", blocks)
 }

@@ -7,10 +7,11 @@ use serde::Serialize;
 use toml::{Table, Value};
 
 use super::{
-    BATCH_BYTES, BLOCK_BYTES, MANY_PARTITIONS, OUTAGE_MODES, PRESET_SLICES, Part, Site, ZONE_RTT_MS,
+    BATCH_BYTES, BLOCK_BYTES, KEYED_PARTITIONS, MANY_PARTITIONS, OUTAGE_MODES, PRESET_SLICES, Part,
+    Site, ZONE_RTT_MS,
 };
 use crate::config::setup::brokers::{DAY_MS, Flushing, fit_control};
-use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
+use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT, JAVA_LINGER};
 use crate::config::units::{self, Scalar};
 use crate::config::workload::{Client, Cluster};
 use crate::kafka::types::DurabilityMode::{self, Fsync, PageCache};
@@ -34,6 +35,9 @@ const PRESET_SEGMENTS: f64 = 6.0;
 /// The number of partitions from which a workload gets a longer warm-up, in order to create their
 /// files.
 const SLOW_START_PARTITIONS: u32 = 100;
+/// The shortest warm-up with keyed records, in milliseconds. The producers first fill a window of
+/// batches for every partition, and the acknowledgements become regular only after that.
+const KEYED_WARM_UP_MS: u16 = 500;
 /// A rebuild runs for the budget divided by this number, which is 5 s with the default budget.
 const REBUILD_BUDGET_DIVISOR: f64 = 36.0;
 /// The bytes that a workload allows for the framing of a batch with one record.
@@ -98,8 +102,10 @@ impl<'a> File<'a> {
         let modes = &part.modes(record.need.as_ref(), &site.modes);
         let mut file = File::new(record);
         match (part, record.need_of(part)) {
-            (Part::PeakSynced, _) => file.peak(record, site, modes, None),
+            (Part::PeakSynced | Part::PeakFast, _) => file.peak(record, site, modes, None),
             (Part::PeakCached, _) => file.peak(record, site, modes, plan.page_cache_per_s),
+            (Part::KeyedSynced | Part::KeyedFast, _) => file.keyed(record, site, modes, None),
+            (Part::KeyedCached, _) => file.keyed(record, site, modes, plan.page_cache_per_s),
             (Part::LightTails, _) => {
                 file.light(plan, modes, BOTH_ACKS);
                 file.sustained(record, site, 2 * modes.len());
@@ -149,6 +155,9 @@ impl<'a> File<'a> {
                 }
             }
             (_, None) => {}
+        }
+        if part.is_tuned_maximum() {
+            file.fix("preset", "fast");
         }
         file.fit_memory(part, record, site);
         file
@@ -307,17 +316,44 @@ impl<'a> File<'a> {
         modes: &[DurabilityMode],
         cap_per_s: Option<u32>,
     ) {
-        let plan = &record.plan;
         self.unbroken(site);
+        self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
+        self.saturates(record, modes, cap_per_s);
+    }
+
+    /// Sets up maximum throughput with keyed records on many partitions.
+    ///
+    /// The segments keep their size however little space there is, because with smaller ones the
+    /// run would measure the rolls of all logs.
+    fn keyed(
+        &mut self,
+        record: &Record,
+        site: &Site,
+        modes: &[DurabilityMode],
+        cap_per_s: Option<u32>,
+    ) {
+        self.partitions = vec![KEYED_PARTITIONS];
+        self.unbroken(site);
+        self.warmup_ms = self.warmup_ms.max(KEYED_WARM_UP_MS);
+        self.retains_segments(record, u64::MAX);
+        self.saturates(record, modes, cap_per_s);
+        self.fix("partitioner", "key-random");
+        self.set("batch_bytes", units::show_size(JAVA_BATCH_BYTES));
+        self.set("linger", units::show_duration(JAVA_LINGER));
+        self.set("in_flight_max", JAVA_IN_FLIGHT);
+        self.set("connections", 4);
+    }
+
+    /// Offers as many records as the brokers accept, or `cap_per_s` records of [`RECORD_BYTES`].
+    fn saturates(&mut self, record: &Record, modes: &[DurabilityMode], cap_per_s: Option<u32>) {
         if cap_per_s.is_some() {
             // Skip the warm-up. Brokers slower than the offered rate would spend the measured time
             // on the warm-up's backlog, which is not counted.
             self.warmup_ms = 0;
         }
-        self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
         let scale = RECORD_BYTES / f64::from(record.record_bytes());
         self.max_throughput(
-            plan,
+            &record.plan,
             modes,
             cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64),
         );

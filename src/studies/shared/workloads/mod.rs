@@ -25,6 +25,9 @@ pub(crate) const ALL_MODES: [DurabilityMode; 5] =
 /// much.
 pub(crate) const BLOCK_BYTES: f64 = 4096.0;
 pub(crate) const MANY_PARTITIONS: u32 = 300;
+/// The number of partitions that get keyed records at maximum throughput. Each batch then goes to
+/// another log, as on an ordinary broker, so one sync covers few records.
+pub(crate) const KEYED_PARTITIONS: u32 = 200;
 /// The round-trip time between zones, in milliseconds, in the workloads that emulate distance.
 pub(crate) const ZONE_RTT_MS: u8 = 1;
 /// The producers' shortest linger at loads heavier than the survey's light load. Without a linger,
@@ -46,6 +49,13 @@ pub(crate) fn mode_named(name: &str) -> Option<DurabilityMode> {
 pub(crate) enum Part {
     PeakSynced,
     PeakCached,
+    /// `PeakSynced` under the preset `fast`.
+    PeakFast,
+    /// Maximum throughput with keyed records on [`KEYED_PARTITIONS`] partitions, in the batches of
+    /// Kafka's Java producer. `KeyedFast` is `KeyedSynced` under the preset `fast`.
+    KeyedSynced,
+    KeyedCached,
+    KeyedFast,
     Light,
     Half,
     /// Light load in one long continuous run for each durability mode and `acks` setting, to
@@ -98,6 +108,10 @@ impl Part {
         match self {
             Part::PeakSynced => "survey-peak-synced",
             Part::PeakCached => "survey-peak-cached",
+            Part::PeakFast => "survey-peak-fast",
+            Part::KeyedSynced => "survey-keyed-synced",
+            Part::KeyedCached => "survey-keyed-cached",
+            Part::KeyedFast => "survey-keyed-fast",
             Part::Light => "survey-light",
             Part::Half => "survey-half",
             Part::LightTails => "survey-light-tails",
@@ -138,6 +152,20 @@ impl Part {
         matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
     }
 
+    /// Returns whether this workload measures a maximum throughput in runs of a fixed length.
+    pub(crate) fn is_maximum(self) -> bool {
+        let is_synced = matches!(self, Part::PeakSynced | Part::KeyedSynced);
+        is_synced || self.is_cached_maximum() || self.is_tuned_maximum()
+    }
+
+    pub(crate) fn is_cached_maximum(self) -> bool {
+        matches!(self, Part::PeakCached | Part::KeyedCached)
+    }
+
+    pub(crate) fn is_tuned_maximum(self) -> bool {
+        matches!(self, Part::PeakFast | Part::KeyedFast)
+    }
+
     /// Returns whether this workload runs at half or three quarters of the maximum throughput, and
     /// so uses the plan's linger.
     pub(crate) fn is_loaded(self) -> bool {
@@ -153,7 +181,7 @@ impl Part {
     /// Returns how this workload is measured. A long continuous run ends early after `records_max`
     /// records.
     pub(crate) fn method(self, records_max: f64) -> Method {
-        let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
+        let is_peak = self.is_maximum();
         let is_unbroken =
             is_peak || self.is_judged() || matches!(self, Part::LightTails | Part::HalfTails);
         let keeps_clusters =
@@ -164,7 +192,7 @@ impl Part {
             cutoff: is_unbroken.then_some(Cutoff { records_max, stall_max: Duration::ZERO }),
             keeps_partial: matches!(self, Part::Need | Part::Control),
             samples_threads: is_peak,
-            writes_back: self == Part::PeakCached,
+            writes_back: self.is_cached_maximum(),
             ..Method::default()
         }
     }
@@ -178,8 +206,7 @@ impl Part {
         let decides =
             |mode: &DurabilityMode| need.is_some_and(|need| need.is_decided_by(mode.name()));
         let is_own = |mode: &DurabilityMode| match self {
-            Part::PeakCached => *mode == PageCache,
-            Part::PeakSynced => *mode != PageCache,
+            _ if self.is_maximum() => (*mode == PageCache) == self.is_cached_maximum(),
             Part::Preset => *mode == Fsync,
             // The data check after a fault needs a single producer per partition, so independent
             // producers get no rebuild.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::model::World;
 use super::{Answer, Case};
+use crate::analysis::report::document;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::findings::Findings;
@@ -13,6 +14,7 @@ use crate::studies::shared::judge::advice::Change;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::need::Outcome::{self, Fails, Holds, Inconclusive};
+use crate::studies::shared::page::by_load;
 use crate::studies::shared::schedule::Step;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System::{self, Ackmark, Kafka};
@@ -227,7 +229,7 @@ fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
     {
         let answer = Case::new(world, None).run().unwrap();
         assert!(
-            answer.machine.elapsed() < Duration::from_secs(198),
+            answer.machine.elapsed() < Duration::from_secs(264),
             "{:?}",
             answer.machine.elapsed()
         );
@@ -251,6 +253,23 @@ fn the_charted_p99_is_that_of_the_unbroken_run_without_the_linger() {
     let points = load_curve::of(&survey, &findings, DurabilityMode::Fsync, Percentile::P99);
     let [(_, p99)] = points[..] else { panic!("{points:?}") };
     assert!((p99.value() - from_send_ms).abs() < 1e-3, "{p99:?} against {from_send_ms}");
+}
+
+#[test]
+fn a_long_survey_charts_the_p99_with_the_maximum_of_a_mode_that_has_none() {
+    let mut survey = Case::new(World::default(), None).with("--budget 10m").run().unwrap().survey;
+    // The model does not time batches from their sending, which the charts need.
+    for cell in survey.results.iter_mut().flat_map(|result| &mut result.cells) {
+        let percentiles_ns = &mut cell.latency.acknowledged_service.percentiles_ns;
+        percentiles_ns.extend(["p50", "p99"].map(|name| (name.to_owned(), 1_000_000_000)));
+    }
+    let mut findings = Findings::of(&survey);
+    for latency in &mut findings.latencies {
+        latency.tail.p99.take_if(|_| latency.mode == DurabilityMode::Fsync);
+    }
+    let page = document::page("", &[by_load::section(&[("", &survey, &findings)]).unwrap()]);
+    assert!(page.contains("p99 of acks=all, without linger"));
+    assert_eq!(page.matches("fsync (maximum ").count(), 2);
 }
 
 #[test]

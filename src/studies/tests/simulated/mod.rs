@@ -9,6 +9,7 @@ mod failing_shares;
 mod given_topics;
 mod logs;
 mod machine;
+mod maxima;
 mod mixing;
 mod model;
 mod observers;
@@ -76,12 +77,13 @@ impl Case {
             (world.round_trip_s > 0.0).then(|| format!("{:.0}us", 1e6 * world.round_trip_s));
         let settings: BTreeMap<_, _> =
             distance.map(|time| ("zone_rtt".to_owned(), time)).into_iter().collect();
+        let budget = if need.is_some() { super::BUDGET } else { Duration::from_secs(240) };
         Case {
             seed: 0,
             world,
             need,
             goal: None,
-            budget: super::BUDGET,
+            budget,
             max_write: None,
             settings,
             is_whole: true,
