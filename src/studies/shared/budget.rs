@@ -51,6 +51,10 @@ const THROUGHPUT_ROUND_S: f64 = 90.0;
 /// maxima. The runs are short so that each is repeated, because only repeats show how far another
 /// survey's maximum may lie.
 const MAXIMUM_RUN_FRACTION: f64 = 1.0 / 120.0;
+/// The shortest run, in seconds, that counts as a full run at maximum throughput. If the write cap
+/// does not allow for it, a maximum is left out, unless other loads are derived from that maximum.
+/// The value is a convention.
+pub(crate) const FULL_MAXIMUM_S_MIN: f64 = 2.0;
 const WARM_UP_FRACTION: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
 /// The seconds that the steady-state run needs for starting, warming up and deleting its data.
@@ -89,12 +93,9 @@ mod time_share {
 /// length. The values are conventions.
 mod bytes_share {
     pub(crate) const HALF_TAILS: f64 = 0.35;
+    /// The most for one repeat of a step at maximum throughput. The schedule decides how many
+    /// repeats the cap allows.
     pub(crate) const THROUGHPUT: f64 = 0.3;
-    /// The fractions for one repeat of each step at maximum throughput, in a survey that measures
-    /// all maxima. Each is repeated about three times.
-    pub(crate) const REPEATED_THROUGHPUT: f64 = 0.07;
-    pub(crate) const TUNED: f64 = 0.045;
-    pub(crate) const KEYED: f64 = 0.075;
     pub(crate) const BESIDE_MAXIMA: f64 = 0.6;
     pub(crate) const STEADY: f64 = 0.3;
     pub(crate) const OTHER: f64 = 0.05;
@@ -280,12 +281,7 @@ impl Budget {
             Step::Need => VERDICT_BYTES_FRACTION,
             Step::Steady => bytes_share::STEADY,
             Step::HalfTails => bytes_share::HALF_TAILS * beside_steady * beside_maxima,
-            Step::Throughput if self.has_all_maxima() => {
-                bytes_share::REPEATED_THROUGHPUT * beside_steady
-            }
-            Step::Throughput => bytes_share::THROUGHPUT * beside_steady,
-            Step::Tuned => bytes_share::TUNED * beside_steady,
-            Step::Keyed => bytes_share::KEYED * beside_steady,
+            _ if step.is_maximum() => bytes_share::THROUGHPUT * beside_steady,
             _ => bytes_share::OTHER,
         };
         let extra = if step == Step::Steady { self.steady_extra_bytes } else { 0.0 };
@@ -351,7 +347,8 @@ impl Budget {
             timed.min(measured_s((self.bytes(step) - fixed_bytes) / runs as f64 / bytes_per_s));
         match step {
             _ if runs == 0 => None,
-            _ if step.is_maximum() => Some(run_s.round().clamp(1.0, 60.0)),
+            Step::Throughput => Some(run_s.round().clamp(1.0, 60.0)),
+            _ if step.is_maximum() => Some(run_s.round().clamp(FULL_MAXIMUM_S_MIN, 60.0)),
             Step::Steady => Some(run_s.floor().max(STEADY_S_MIN)),
             Step::Need => Some(run_s.floor().max(1.0)),
             _ => Some(run_s.round()).filter(|seconds| *seconds >= TAIL_S_MIN),

@@ -67,6 +67,11 @@ pub(crate) trait Machine {
         Duration::ZERO
     }
 
+    /// Returns the most files that a broker may open, if that is limited and known.
+    fn open_files_max(&self) -> Option<u64> {
+        None
+    }
+
     /// Checks that `rings` rings of `io_uring` can be set up on this machine.
     fn check_rings(&self, rings: usize) -> Result<()>;
     /// Checks that `workload` can run, without starting anything.

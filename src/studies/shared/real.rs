@@ -7,6 +7,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::{Resource, getrlimit};
+
 use super::machine::{Machine, Result, Work};
 use super::probes::ALL_REPLICAS;
 use super::request::{Request, SurveyError};
@@ -311,6 +313,10 @@ impl Machine for RealMachine {
             // io_uring.
             _ => Ok(()),
         }
+    }
+
+    fn open_files_max(&self) -> Option<u64> {
+        getrlimit(Resource::Nofile).maximum.filter(|_| self.hosts.is_none())
     }
 
     fn check(&self, workload: &Workload) -> Result<()> {

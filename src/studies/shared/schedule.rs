@@ -5,6 +5,7 @@
 //! thus sampled throughout the survey, and a larger budget gives more samples of everything. A
 //! round goes from the heaviest load to the lightest, which is the most easily disturbed.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::workloads::Part;
@@ -17,6 +18,12 @@ pub(crate) const MAXIMA_BUDGET: Duration = Duration::from_secs(180);
 /// The weight of the step `throughput` beside the further maxima, with which its shorter runs are
 /// repeated as often as theirs.
 const REPEATED_THROUGHPUT_WEIGHT: f64 = 54.0;
+/// The steps at maximum throughput, from the one that matters most to the decision on fsync.
+const MAXIMA: [Step; 4] = [Step::Throughput, Step::Keyed, Step::Tuned, Step::KeyedTuned];
+/// The fraction of the rounds' bytes that the maxima may take even if the other steps want more
+/// than the remainder. With the default write cap, it allows two repeats of the step `throughput`
+/// on a disk of 7 GB/s.
+const MAXIMA_BYTES_FRACTION: f64 = 0.85;
 const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
 const UNITS_MAX: u32 = 1_000;
@@ -35,9 +42,12 @@ pub(crate) enum Step {
     /// Maximum throughput under the preset `fast`.
     #[value(skip)]
     Tuned,
-    /// Maximum throughput with keyed records on many partitions, under both presets.
+    /// Maximum throughput with keyed records on many partitions. `KeyedTuned` measures it under the
+    /// preset `fast`.
     #[value(skip)]
     Keyed,
+    #[value(skip)]
+    KeyedTuned,
     /// The comparison runs of the `isr` step: without the min-ISR gate, and without waiting for the
     /// controller.
     #[value(skip)]
@@ -94,10 +104,11 @@ impl Cost {
 
 impl Step {
     /// The order of the steps within a round.
-    const ORDER: [Step; 12] = [
+    const ORDER: [Step; 13] = [
         Step::Throughput,
         Step::Tuned,
         Step::Keyed,
+        Step::KeyedTuned,
         Step::Rebuild,
         Step::Search,
         Step::Partitions,
@@ -130,7 +141,7 @@ impl Step {
             Step::Preset,
         ];
         if budget >= MAXIMA_BUDGET {
-            steps.extend([Step::Tuned, Step::Keyed]);
+            steps.extend([Step::Tuned, Step::Keyed, Step::KeyedTuned]);
         }
         if budget >= LARGE_BUDGET {
             steps.extend([Step::Partitions, Step::Steady]);
@@ -142,7 +153,8 @@ impl Step {
         match self {
             Step::Throughput => &[Part::PeakCached, Part::PeakSynced],
             Step::Tuned => &[Part::PeakFast],
-            Step::Keyed => &[Part::KeyedCached, Part::KeyedSynced, Part::KeyedFast],
+            Step::Keyed => &[Part::KeyedCached, Part::KeyedSynced],
+            Step::KeyedTuned => &[Part::KeyedFast],
             Step::LightTails => &[Part::LightTails],
             Step::HalfTails => &[Part::HalfTails],
             Step::Preset => &[Part::Preset],
@@ -170,6 +182,7 @@ impl Step {
             Step::Throughput => "throughput",
             Step::Tuned => "throughput with --set preset=fast",
             Step::Keyed => "throughput with keyed records on many partitions",
+            Step::KeyedTuned => "throughput with keyed records and --set preset=fast",
             Step::Need => "your load",
             Step::Fast => "the same load with --set preset=fast",
             Step::Lowered => "a lighter load",
@@ -200,7 +213,11 @@ impl Step {
     /// Returns whether the step measures a maximum from which no load is derived. A survey leaves
     /// such a step out if it does not fit.
     pub(crate) fn is_further_maximum(self) -> bool {
-        matches!(self, Step::Tuned | Step::Keyed)
+        self == Step::Tuned || self.is_keyed()
+    }
+
+    pub(crate) fn is_keyed(self) -> bool {
+        matches!(self, Step::Keyed | Step::KeyedTuned)
     }
 
     /// Returns whether the step's load or its cost is derived from the measured maximum throughput.
@@ -214,7 +231,8 @@ impl Step {
         match self {
             Step::Throughput => (24.0, 1),
             Step::Tuned => (28.0, 0),
-            Step::Keyed => (84.0, 0),
+            Step::Keyed => (50.0, 0),
+            Step::KeyedTuned => (34.0, 0),
             Step::Search => (40.0, 0),
             Step::Rebuild => (10.0, 1),
             Step::Partitions => (14.0, 1),
@@ -253,6 +271,29 @@ impl Account {
     fn wanted_bytes(&self, seconds: f64) -> f64 {
         let unit = self.unit();
         unit.bytes * (self.share * seconds / unit.seconds).max(self.units_min.into())
+    }
+}
+
+/// How the bytes of the rounds are divided between the steps.
+#[derive(Debug)]
+struct Allowance {
+    /// The most repeats of each maximum, if there are further maxima and bytes are short.
+    units_max: BTreeMap<Step, u32>,
+    /// The most bytes that any other step may write, or infinity if they all fit.
+    step_bytes_max: f64,
+}
+
+impl Allowance {
+    fn bytes_max(&self, account: &Account) -> f64 {
+        let units_max = self.units_max.get(&account.step);
+        units_max.map_or(self.step_bytes_max, |units| f64::from(*units) * account.unit().bytes)
+    }
+
+    fn admits_repeat(&self, account: &Account) -> bool {
+        match self.units_max.get(&account.step) {
+            Some(units_max) => account.units < *units_max,
+            None => account.spent.bytes + account.unit().bytes <= self.step_bytes_max,
+        }
     }
 }
 
@@ -307,14 +348,13 @@ impl Schedule {
 
     /// Returns the round and the next step that can finish within `left`, or `None` if no step can.
     pub(crate) fn next(&mut self, left: Duration) -> Option<(usize, Step)> {
-        let step_bytes_max = self.step_bytes_max();
+        let allowance = self.allowance();
         let written: f64 = self.accounts.iter().map(|account| account.spent.bytes).sum();
         let bytes_left = self.allowed.bytes - written;
         let fits = |account: &Account| {
             let unit = account.unit();
             let is_owed = account.units < account.units_min;
-            let has_share =
-                account.share > 0.0 && account.spent.bytes + unit.bytes <= step_bytes_max;
+            let has_share = account.share > 0.0 && allowance.admits_repeat(account);
             (is_owed || has_share)
                 && account.units < UNITS_MAX
                 && unit.seconds <= left.as_secs_f64()
@@ -378,15 +418,15 @@ impl Schedule {
 
     /// Yields the steps that get fewer repeats than their time allows, for lack of bytes.
     pub(crate) fn short_of_bytes(&self) -> impl Iterator<Item = Step> {
-        let step_bytes_max = self.step_bytes_max();
-        self.accounts
-            .iter()
-            .filter(move |account| account.wanted_bytes(self.allowed.seconds) > step_bytes_max)
-            .map(|account| account.step)
+        let allowance = self.allowance();
+        let is_short = move |account: &&Account| {
+            account.wanted_bytes(self.allowed.seconds) > allowance.bytes_max(account)
+        };
+        self.accounts.iter().filter(is_short).map(|account| account.step)
     }
 
     pub(crate) fn is_short_of_bytes(&self) -> bool {
-        self.step_bytes_max().is_finite()
+        self.short_of_bytes().next().is_some()
     }
 
     /// Returns the expected cost of all repeats of `step`, or `None` if it is not part of the
@@ -395,7 +435,7 @@ impl Schedule {
         let account = self.accounts.iter().find(|account| account.step == step)?;
         let bytes = account
             .wanted_bytes(self.allowed.seconds)
-            .min(self.step_bytes_max())
+            .min(self.allowance().bytes_max(account))
             .max(account.wanted_bytes(0.0));
         Some(Cost { seconds: account.unit().seconds * bytes / account.unit().bytes, bytes })
     }
@@ -414,23 +454,56 @@ impl Schedule {
             - self.allowed.bytes
     }
 
-    /// Returns the most bytes that one step may write, or infinity if all steps fit. Steps that
-    /// write little get all that they want, and the others divide the remainder equally.
-    fn step_bytes_max(&self) -> f64 {
-        let mut wanted: Vec<_> = self
-            .accounts
-            .iter()
-            .map(|account| account.wanted_bytes(self.allowed.seconds))
-            .collect();
-        wanted.sort_by(f64::total_cmp);
-        let mut left = self.allowed.bytes;
-        for (index, bytes) in wanted.iter().enumerate() {
-            let equal = left / (wanted.len() - index) as f64;
-            if *bytes > equal {
-                return equal;
-            }
-            left -= bytes;
-        }
-        f64::INFINITY
+    fn allowance(&self) -> Allowance {
+        let wanted = |account: &Account| account.wanted_bytes(self.allowed.seconds);
+        let is_short = self.accounts.iter().map(wanted).sum::<f64>() > self.allowed.bytes;
+        let is_rationed = is_short && self.steps().any(Step::is_further_maximum);
+        let (maxima, others): (Vec<&Account>, Vec<&Account>) =
+            self.accounts.iter().partition(|account| is_rationed && account.step.is_maximum());
+        let of_others: Vec<f64> = others.into_iter().map(wanted).collect();
+        let for_maxima = (self.allowed.bytes - of_others.iter().sum::<f64>())
+            .max(MAXIMA_BYTES_FRACTION * self.allowed.bytes);
+        let (units_max, bytes) =
+            repeats_within(&maxima, Cost { bytes: for_maxima, ..self.allowed });
+        Allowance { units_max, step_bytes_max: equal_part(of_others, self.allowed.bytes - bytes) }
     }
+}
+
+/// Returns how many repeats each of `maxima` gets within `allowed`, and the bytes of them all.
+///
+/// A shorter run would measure the disk's cache and the brokers' start, so only the number of runs
+/// gives way. Beyond the repeats that are owed, the steps get one each in the order of [`MAXIMA`],
+/// again and again. The step `throughput` thus has the two that a range needs before any other has
+/// one.
+fn repeats_within(maxima: &[&Account], allowed: Cost) -> (BTreeMap<Step, u32>, f64) {
+    let mut repeats = BTreeMap::new();
+    let mut bytes: f64 = maxima.iter().map(|account| account.wanted_bytes(0.0)).sum();
+    let ranked =
+        MAXIMA.into_iter().filter_map(|step| maxima.iter().find(|account| account.step == step));
+    let mut queue: VecDeque<_> = ranked.map(|account| (*account, account.units_min)).collect();
+    while let Some((account, units)) = queue.pop_front() {
+        let unit = account.unit();
+        let has_time = f64::from(units) * unit.seconds < account.share * allowed.seconds;
+        if has_time && units < UNITS_MAX && bytes + unit.bytes <= allowed.bytes {
+            bytes += unit.bytes;
+            queue.push_back((account, units + 1));
+        } else {
+            repeats.insert(account.step, units);
+        }
+    }
+    (repeats, bytes)
+}
+
+/// Returns the most of `bytes` that one step may write, or infinity if all that is `wanted` fits.
+/// Steps that write little get all that they want, and the others divide the remainder equally.
+fn equal_part(mut wanted: Vec<f64>, mut bytes: f64) -> f64 {
+    wanted.sort_by(f64::total_cmp);
+    for (index, own) in wanted.iter().enumerate() {
+        let equal = bytes / (wanted.len() - index) as f64;
+        if *own > equal {
+            return equal;
+        }
+        bytes -= own;
+    }
+    f64::INFINITY
 }

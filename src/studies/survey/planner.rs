@@ -27,6 +27,9 @@ const CUT_RUN_S_MIN: f64 = 0.3;
 /// The number of syncs for which a broker waits to create and to close one log. The value is an
 /// estimate, which keeps a disk with slow syncs from spending the budget on many partitions.
 const SYNCS_PER_LOG: f64 = 4.0;
+/// The open files that a broker needs for each log: four of the log's own, and the part of its limit
+/// that it reserves for connections. With fewer, the controller refuses the topic.
+const FILES_PER_LOG: u64 = 6;
 /// One repeat with keyed records may write the free space divided by this number. Its logs are too
 /// many for retention to bound them, and the volume may be half full.
 const KEYED_SPACE_DIVISOR: f64 = 3.0;
@@ -216,6 +219,11 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn check(&self, step: Step) -> Result<(), SurveyError> {
+        let files = u64::from(KEYED_PARTITIONS) * FILES_PER_LOG;
+        if step.is_keyed() && self.machine.open_files_max().is_some_and(|most| most < files) {
+            let text = format!("it needs {files} open files (`ulimit -Hn`)");
+            return Err(SurveyError::Unfit(text));
+        }
         let site = self.site_of(step);
         let check = |part| self.machine.check(&*self.workload(part, &site)?);
         self.parts(step, &site).into_iter().try_for_each(check)
@@ -262,10 +270,11 @@ impl<'a> Planner<'a> {
         let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
         let mut runs = parts.fold(Cost::default(), Cost::plus);
         runs.bytes *= self.record.drive.amplification();
-        if step.is_maximum() {
+        // A further maximum is costed at its full length, so that it runs either whole or not at all.
+        if step == Step::Throughput {
             runs.bytes = runs.bytes.min(self.fixed_bytes(step) + self.throughput_bytes(step));
         }
-        if step == Step::Keyed {
+        if step.is_keyed() {
             let logs = self.size(step).0 as f64 * f64::from(KEYED_PARTITIONS);
             runs.seconds += logs * SYNCS_PER_LOG * self.budget.sync_s;
         }
@@ -277,10 +286,8 @@ impl<'a> Planner<'a> {
     pub(super) fn throughput_bytes(&self, step: Step) -> f64 {
         let (runs, bytes_per_s) = self.size(step);
         let bytes = self.budget.bytes(step).max(runs as f64 * bytes_per_s * CUT_RUN_S_MIN);
-        match step {
-            Step::Keyed => bytes.min(self.site.free_bytes as f64 / KEYED_SPACE_DIVISOR),
-            _ => bytes,
-        }
+        let for_keyed = self.site.free_bytes as f64 / KEYED_SPACE_DIVISOR;
+        if step.is_keyed() { bytes.min(for_keyed) } else { bytes }
     }
 
     pub(super) fn probe_cost(&self) -> Cost {

@@ -291,8 +291,9 @@ mod tests {
                 let mut short = all.to_vec();
                 short.retain(|step| steps.planner.shortage(*step).is_some());
                 // The logs of many partitions keep their segment size, and are left out instead.
-                let expected = (room.0 == SMALL_VOLUME).then_some(Step::Keyed);
-                assert_eq!(short, expected.as_slice(), "{room:?}");
+                let mut expected = vec![Step::Keyed, Step::KeyedTuned];
+                expected.retain(|_| room.0 == SMALL_VOLUME);
+                assert_eq!(short, expected, "{room:?}");
                 assert_eq!(
                     steps.planner.cuts(all).map_or(0, |cuts| cuts.text.matches(" of ").count()),
                     cuts,
@@ -309,6 +310,24 @@ mod tests {
         let Err(Shortage::Memory { needed: memory, .. }) = check((AMPLE, MIB)) else { panic!() };
         check((space, memory)).unwrap();
         assert!(check((space - 1, memory)).is_err() && check((space, memory - 1)).is_err());
+    }
+
+    #[test]
+    fn the_journals_that_fast_chooses_count_as_space_and_as_writes() {
+        // This much memory allows four shards, each of which then has enough logs for a journal.
+        planned((AMPLE, 8192 * MIB), 3e8, |steps, _| {
+            let planner = &steps.planner;
+            let journal_bytes = u64::from(REPLICAS) * u64::from(planner.record.plan.shards) * 256;
+            let of_two_modes = 2 * journal_bytes * MIB;
+            assert_eq!(planner.fixed_bytes(Step::KeyedTuned) as u64, of_two_modes);
+            assert_eq!(planner.fixed_bytes(Step::Tuned) as u64, 0);
+            let [tuned, untuned] = [Step::KeyedTuned, Step::Keyed].map(|step| {
+                let (part, workload) = planner.sized(step).pop().unwrap();
+                peak_bytes(part, &workload)
+            });
+            assert!(tuned >= untuned / 2 + of_two_modes, "{tuned} {untuned}");
+            assert!(planner.size(Step::KeyedTuned).1 > 1.9 * planner.size(Step::Tuned).1);
+        });
     }
 
     #[test]

@@ -358,7 +358,9 @@ impl<'a> Steps<'a> {
                 let workload = self.planner.workload(part, &site)?;
                 let mut method = part.method(match step {
                     _ if step.is_maximum() => {
-                        let run_bytes = self.planner.throughput_bytes(step).min(self.bytes_left())
+                        // Journals are filled with zeros before the load.
+                        let left = (self.bytes_left() - cost::fixed_bytes(&workload)).max(0.0);
+                        let run_bytes = self.planner.throughput_bytes(step).min(left)
                             / self.planner.size(step).0 as f64;
                         let record = &self.planner.record;
                         let writes = workload

@@ -265,6 +265,31 @@ fn a_further_maximum_that_never_fits_is_missed_and_delays_nothing() {
 }
 
 #[test]
+fn scarce_bytes_go_to_the_maxima_in_the_order_of_their_importance() {
+    let cost =
+        |step: Step| Cost { seconds: 2.0, bytes: if step.is_maximum() { 100.0 } else { 0.1 } };
+    for (bytes, expected) in [
+        (150.0, [1, 0, 0, 0]),
+        (250.0, [2, 0, 0, 0]),
+        (350.0, [2, 1, 0, 0]),
+        (550.0, [2, 1, 1, 1]),
+        (750.0, [3, 2, 1, 1]),
+    ] {
+        let allowed = Cost { seconds: 160.0, bytes };
+        let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, cost);
+        let mut ran = Vec::new();
+        for left_s in (1..=80).rev().map(|units| 2 * units) {
+            let (_, step) = schedule.next(Duration::from_secs(left_s)).expect("a light step");
+            schedule.record(step, cost(step));
+            ran.push(step);
+        }
+        let counts = [Step::Throughput, Step::Keyed, Step::Tuned, Step::KeyedTuned]
+            .map(|step| ran.iter().filter(|other| **other == step).count());
+        assert_eq!(counts, expected, "{bytes}");
+    }
+}
+
+#[test]
 fn rounds_fill_the_budget_and_a_larger_one_gives_more_of_every_step() {
     for seconds in [1.0, 2.5, 7.0] {
         let run = |budget_s| {

@@ -10,6 +10,7 @@ use crate::analysis::results::schema::{Cell, Repeat, Status};
 use crate::analysis::statistics::{in_quadrature, t_95};
 use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{self, Fsync, PageCache};
+use crate::studies::shared::budget::FULL_MAXIMUM_S_MIN;
 use crate::studies::shared::estimate::{Estimate, ROUNDS_MIN};
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::judge::ON_DISK_FRACTION_MIN;
@@ -30,6 +31,10 @@ const POOLED_FREEDOM: f64 = 4.0;
 /// The half-width that a range gets for changes of the machine between surveys, which no single
 /// survey can observe, on the scale of natural logarithms. The value is a convention.
 const BETWEEN_SURVEYS: f64 = 0.1;
+/// The half-width that a range gets in addition, in standard deviations between the survey's runs.
+/// A machine whose speed changes between rounds also changes between surveys, and more runs do not
+/// average that out. The value is a convention.
+const UNREST_DEVIATIONS: f64 = 2.5;
 /// The compression ratio up to which a load writes about as many bytes as the runs at maximum
 /// throughput, whose records are not compressed.
 const UNCOMPRESSED_RATIO_MAX: f64 = 1.05;
@@ -114,7 +119,7 @@ impl Maximum {
                 Some(Maximum {
                     scenario: *scenario,
                     mode: *mode,
-                    megabytes_per_s: across_surveys(within_survey, drift),
+                    megabytes_per_s: spread.across_surveys(within_survey, drift),
                     raised_from: held.map(|_| measured.value),
                     runs,
                     run_s: cell.repeats.iter().map(|run| run.measured_s).sum::<f64>() / runs as f64,
@@ -130,31 +135,50 @@ impl Maximum {
     }
 }
 
-/// The variation between runs at maximum throughput, as a variance of natural logarithms.
+/// The variation between a survey's runs at maximum throughput.
 #[derive(Clone, Copy, Debug)]
-struct Spread(f64);
+struct Spread {
+    /// The sum of the squared deviations of the runs' natural logarithms.
+    squares: f64,
+    freedom: f64,
+}
 
 impl Spread {
     /// Pools the variation within each of `all`, which hold the rates of one maximum each.
     fn pooled<'a>(all: impl Iterator<Item = &'a Rounds>) -> Spread {
-        let assumed = (ASSUMED_FREEDOM * ASSUMED_SPREAD.powi(2), ASSUMED_FREEDOM);
-        let (squares, freedom) = all.map(deviations).fold(assumed, |a, b| (a.0 + b.0, a.1 + b.1));
-        Spread(squares / freedom)
+        let (squares, freedom) =
+            all.map(deviations).fold((0.0, 0.0), |a, b| (a.0 + b.0, a.1 + b.1));
+        Spread { squares, freedom }
+    }
+
+    fn variance(self) -> f64 {
+        (ASSUMED_FREEDOM * ASSUMED_SPREAD.powi(2) + self.squares) / (ASSUMED_FREEDOM + self.freedom)
     }
 
     /// Returns the mean of `rates`, with the range of the mean of as many further runs. The range
-    /// is unknown if the runs were both few and, with their `whole_seconds` together, short.
+    /// is unknown if the runs were both few and, with their `whole_seconds` together, short. A
+    /// single run of full length takes its range from the repeats of the other maxima.
     fn mean(self, rates: &Rounds, whole_seconds: usize) -> Option<Estimate> {
         let values: Vec<f64> = rates.iter().flatten().copied().collect();
         let value = (!values.is_empty()).then(|| values.iter().mean())?;
         let (squares, own_freedom) = deviations(rates);
         let freedom = POOLED_FREEDOM + own_freedom;
-        let variance = (POOLED_FREEDOM * self.0 + squares) / freedom;
+        let variance = (POOLED_FREEDOM * self.variance() + squares) / freedom;
         // The variance is doubled, because the means of this survey and of the next both vary.
         let factor = (t_95(freedom)? * (2.0 * variance / values.len() as f64).sqrt()).exp();
-        let is_known = value > 0.0 && values.len().max(whole_seconds) >= ROUNDS_MIN;
+        let may_borrow = self.freedom >= (ROUNDS_MIN - 1) as f64
+            && whole_seconds as f64 >= FULL_MAXIMUM_S_MIN * values.len() as f64;
+        let is_known = value > 0.0 && (may_borrow || values.len().max(whole_seconds) >= ROUNDS_MIN);
         let range = is_known.then_some((value / factor, value * factor));
         Some(Estimate { value, range, rounds: values.len() })
+    }
+
+    /// Widens the range for the machine's changes, and marks the value if that makes it uncertain.
+    fn across_surveys(self, estimate: Estimate, drift: f64) -> Figure {
+        let unrest = UNREST_DEVIATIONS * (self.squares / self.freedom.max(1.0)).sqrt();
+        let half_width = in_quadrature(in_quadrature(drift, unrest), BETWEEN_SURVEYS);
+        let estimate = estimate.widened(half_width);
+        Figure { too_noisy: estimate.spans_more_than(SPAN_MAX), ..Figure::from(estimate) }
     }
 }
 
@@ -176,12 +200,6 @@ fn whole_seconds(cell: &Cell) -> usize {
 fn raised(measured: Estimate, held: f64) -> Estimate {
     let range = measured.range.map(|(low, high)| (low, high * held / measured.value));
     Estimate { value: held, range, ..measured }
-}
-
-/// Widens the range for the machine's changes, and marks the value if that makes it uncertain.
-fn across_surveys(estimate: Estimate, drift: f64) -> Figure {
-    let estimate = estimate.widened(in_quadrature(drift, BETWEEN_SURVEYS));
-    Figure { too_noisy: estimate.spans_more_than(SPAN_MAX), ..Figure::from(estimate) }
 }
 
 /// Returns the highest load, in MB/s, that `mode` sustained under `acks=all` in a long continuous
@@ -261,14 +279,15 @@ mod tests {
     use super::*;
 
     /// Simulates the ten maxima of a survey, and returns the first. Its runs vary by `run_spread`,
-    /// and the machine's speed varies by half as much between surveys.
+    /// and the machine's speed varies by as much between surveys.
     fn survey(random: &mut ChaCha8Rng, runs: usize, run_spread: f64) -> Figure {
         let mut factor = |spread: f64| (spread * random.sample::<f64, _>(StandardNormal)).exp();
-        let speed = 300.0 * factor(run_spread / 2.0);
+        let speed = 300.0 * factor(run_spread);
         let all: Vec<Rounds> = (0..10)
             .map(|_| (0..runs).map(|_| Some(speed * factor(run_spread))).collect())
             .collect();
-        across_surveys(Spread::pooled(all.iter()).mean(&all[0], 2 * runs).unwrap(), 0.0)
+        let spread = Spread::pooled(all.iter());
+        spread.across_surveys(spread.mean(&all[0], 2 * runs).unwrap(), 0.0)
     }
 
     #[test]
@@ -299,7 +318,11 @@ mod tests {
     fn a_single_run_is_uncertain_however_steady_it_was() {
         let rates = vec![Some(191.0)];
         let spread = Spread::pooled([&rates].into_iter());
-        assert!(across_surveys(spread.mean(&rates, 20).unwrap(), 0.0).too_noisy);
+        assert!(spread.across_surveys(spread.mean(&rates, 20).unwrap(), 0.0).too_noisy);
         assert_eq!(spread.mean(&rates, 2).unwrap().range, None);
+        let repeated = vec![Some(200.0), Some(204.0)];
+        let spread = Spread::pooled([&rates, &repeated, &repeated].into_iter());
+        let has_range = |seconds| spread.mean(&rates, seconds).unwrap().range.is_some();
+        assert_eq!([1, 2].map(has_range), [false, true]);
     }
 }

@@ -60,6 +60,31 @@ fn a_default_survey_repeats_the_maxima_of_tuned_brokers_and_of_keyed_records() {
 }
 
 #[test]
+fn on_a_fast_disk_the_write_cap_takes_runs_away_but_shortens_none() {
+    let server = World {
+        sync_s: 50e-6,
+        cpus: 64.0,
+        memory_bytes: 512e9,
+        free_bytes: 3.8e12,
+        ..local_disk()
+    };
+    for (bytes_per_s, further_runs_min) in [(0.3e9, 2), (1e9, 2), (3e9, 1), (7e9, 0)] {
+        let survey = default_survey(World { bytes_per_s, ..server });
+        let findings = Findings::of(&survey);
+        let runs = Scenario::ALL
+            .map(|scenario| findings.maximum(scenario, Fsync).map_or(0, |maximum| maximum.runs));
+        assert!(runs[0] >= 2, "{bytes_per_s}: {runs:?}");
+        assert!(runs.iter().all(|runs| *runs >= further_runs_min), "{bytes_per_s}: {runs:?}");
+        for maximum in &findings.maxima {
+            let has_range = maximum.megabytes_per_s.estimate.range.is_some();
+            assert!(maximum.run_s > 1.99 && has_range, "{bytes_per_s}: {maximum:?}");
+        }
+        let is_noted = details_of(&survey).contains("--max-write left no room for throughput");
+        assert_eq!(is_noted, runs.contains(&0), "{bytes_per_s}: {runs:?}");
+    }
+}
+
+#[test]
 fn the_summary_states_only_the_differences_that_exceed_the_noise() {
     let mut survey = default_survey(local_disk());
     let says = |survey: &Survey, words: &str| {
