@@ -18,7 +18,7 @@ const FURTHER: [(&str, Scenario); 3] = [
 
 pub(super) const METHOD: &str = "A maximum is the mean of its runs, or a load that the survey sustained if that is higher. \
      Its range comes from how the runs of all maxima differ between rounds. Maxima are measured \
-     with acks=all. A load with acks=1 can exceed them only while its followers fall behind.";
+     with acks=all only.";
 
 /// Returns the table of the further maxima, or `None` if none was measured.
 pub(super) fn table(record: &Record, findings: &Findings) -> Option<Table> {

@@ -20,9 +20,8 @@ pub(super) fn blocks(survey: &Survey, findings: &Findings) -> Vec<Block> {
     let of_all = at_each_load(survey, findings, Acks::All.into())
         .map(|times| format!("fsync adds {times} to the p50 of acks=all."));
     let of_leader = of_all.as_ref().and_then(|_| added_to_leader(findings));
-    let subject = if of_leader.is_some() { "Under either, it" } else { "fsync" };
     let of_throughput =
-        throughput(survey, findings).map(|costs| format!("{subject} costs {costs}."));
+        throughput(survey, findings).map(|costs| format!("fsync costs acks=all {costs}."));
     let mut sentences =
         [of_all, of_leader, of_throughput, direct(survey, findings)].into_iter().flatten();
     let headline = sentences.next().map(Block::Headline);
@@ -96,7 +95,7 @@ fn throughput(survey: &Survey, findings: &Findings) -> Option<String> {
             ThroughputCost::Nothing => "none".to_owned(),
             ThroughputCost::Undecided => "an undecided part".to_owned(),
         };
-        let whole = if index == 0 { " of the sustainable throughput" } else { "" };
+        let whole = if index == 0 { " of its throughput" } else { "" };
         format!("{part}{whole} with {}", partitions(survey, scenario))
     }))
 }

@@ -8,6 +8,7 @@ use crate::config::units::show_size;
 use crate::kafka::types::DurabilityMode::{self, PageCache};
 use crate::runtime::measure::storage_facts;
 use crate::studies::drive::cluster;
+use crate::studies::shared::disks;
 use crate::studies::shared::findings::verdict::UnbrokenRun;
 use crate::studies::shared::judge::limits::{BROKER, FETCH_QUOTA, Limit};
 use crate::studies::shared::judge::queues::Queue;
@@ -90,6 +91,11 @@ pub(super) fn brokers(survey: &Survey) -> String {
         .get("zone_rtt")
         .map(|time| format!(", with an emulated round trip of {time}"));
     format!("{whose} on {machine}{}", delay.unwrap_or_default())
+}
+
+/// Describes each disk on a line of its own.
+pub(super) fn disks(survey: &Survey) -> Option<String> {
+    stacked(disks::describe(drive::environment(survey)))
 }
 
 pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {

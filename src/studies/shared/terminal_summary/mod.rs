@@ -17,7 +17,6 @@ mod shares;
 mod verdict;
 
 use self::plain::Cut;
-use super::disks;
 use super::questions::{cautions, drive, durability, isr, labelled_runs};
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table};
@@ -34,17 +33,27 @@ const PLAIN_LINES_MAX: usize = 27;
 
 /// Returns the summary, with which the HTML report begins too.
 pub(crate) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
-    answer_without(survey, summary, cuts(survey, summary))
+    answer_without(survey, summary, &cuts(survey, summary))
 }
 
-/// Returns what a summary without a verdict leaves to the report, in order to fit its lines.
-fn cuts(survey: &Survey, summary: &Summary) -> &'static [Cut] {
-    let all: &[Cut] = if summary.verdict.is_none() { &Cut::IN_ORDER } else { &[] };
-    let fits = |cuts: &&[Cut]| {
+/// Returns what a summary without a verdict leaves to the report, in order to fit its lines. From
+/// the part that matters most, each is kept if there is still room for it.
+fn cuts(survey: &Survey, summary: &Summary) -> Vec<Cut> {
+    let fits = |cuts: &[Cut]| {
         let text = document::text(&answer_without(survey, summary, cuts), WIDTH);
         text.lines().count() <= PLAIN_LINES_MAX
     };
-    (0..all.len()).map(|count| &all[..count]).find(fits).unwrap_or(all)
+    if summary.verdict.is_some() || fits(&[]) {
+        return Vec::new();
+    }
+    let mut cuts = Cut::IN_ORDER.to_vec();
+    for index in (0..cuts.len()).rev() {
+        let cut = cuts.remove(index);
+        if !fits(&cuts) {
+            cuts.insert(index, cut);
+        }
+    }
+    cuts
 }
 
 fn answer_without(survey: &Survey, summary: &Summary, cuts: &[Cut]) -> Vec<Block> {
@@ -54,13 +63,13 @@ fn answer_without(survey: &Survey, summary: &Summary, cuts: &[Cut]) -> Vec<Block
         (None, _) => plain::answer(survey, &summary.findings, cuts),
     };
     // The disks, their other work and the warnings about syncs qualify what was tested, so they
-    // follow the line *Tested*. They are never left out.
+    // follow the line *Tested*.
     let of_modes = cautions::of_modes(survey).into_iter().map(|warning| warning.brief().to_owned());
     let other_work = survey.record.drive.other_work.iter().map(OtherWork::describe);
     let qualifications = [
-        ("Disk", lines::stacked(disks::describe(drive::environment(survey)))),
-        ("Busy", lines::stacked(other_work)),
-        ("Syncs", lines::stacked(of_modes)),
+        ("Disk", lines::disks(survey).filter(|_| !cuts.contains(&Cut::Disk))),
+        ("Busy", plain::folded(lines::stacked(other_work), cuts)),
+        ("Syncs", plain::folded(lines::stacked(of_modes), cuts)),
     ];
     let below_tested = (lines.len() - 1).min(1);
     lines.splice(below_tested..below_tested, qualifications);
@@ -70,7 +79,7 @@ fn answer_without(survey: &Survey, summary: &Summary, cuts: &[Cut]) -> Vec<Block
         cautions.push(format!("{more} more warnings are in the details"));
     }
     // Insert the warnings before the *Next* line, which stays last.
-    lines.insert(lines.len() - 1, ("Warning", lines::stacked(cautions)));
+    lines.insert(lines.len() - 1, ("Warning", plain::folded(lines::stacked(cautions), cuts)));
     blocks.push(labelled(lines));
     blocks
 }

@@ -2,6 +2,7 @@
 //! a row for each metric under `acks=all` and `acks=1`.
 
 use super::doubts::Doubts;
+use super::plain::Cut;
 use crate::analysis::report::document::Table;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::studies::shared::figure::Figure;
@@ -31,10 +32,12 @@ impl Row {
 
 /// Builds the table, with only the columns and rows that were measured. Also returns the reasons why
 /// any of its values are uncertain.
-pub(super) fn table(survey: &Survey, findings: &Findings) -> (Table, Doubts) {
+pub(super) fn table(survey: &Survey, findings: &Findings, cuts: &[Cut]) -> (Table, Doubts) {
     let mut rows = latencies(survey, findings, Acks::All);
     rows.extend(Scenario::ALL.map(|scenario| maximum(survey, findings, scenario)));
-    rows.extend(latencies(survey, findings, Acks::Leader));
+    if !cuts.contains(&Cut::LeaderRows) {
+        rows.extend(latencies(survey, findings, Acks::Leader));
+    }
     rows.retain(|row| row.values.iter().any(Option::is_some));
     let is_measured = |column: &usize| rows.iter().any(|row| row.values[*column].is_some());
     let columns: Vec<usize> = (0..MODES.len()).filter(is_measured).collect();

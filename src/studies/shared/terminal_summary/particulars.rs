@@ -30,7 +30,7 @@ pub(crate) fn section(survey: &Survey, summary: &Summary) -> Block {
         (Some(verdict), Some(found)) => of_search(survey, verdict, found),
         (Some(verdict), None) => of_verdict(survey, verdict),
         (None, _) => {
-            vec![labelled(plain::details(survey, &summary.findings, cuts(survey, summary)))]
+            vec![labelled(plain::details(survey, &summary.findings, &cuts(survey, summary)))]
         }
     };
     Block::section("Details of the runs", blocks)

@@ -32,11 +32,18 @@ pub(super) enum Cut {
     Unusual,
     Drive,
     Untested,
+    /// The table's rows for `acks=1`.
+    LeaderRows,
+    /// All but the first of the warnings under each label.
+    FurtherWarnings,
+    Limit,
+    Disk,
+    Table,
 }
 
 impl Cut {
     /// The parts, from the one that matters least to the decision.
-    pub(super) const IN_ORDER: [Cut; 7] = [
+    pub(super) const IN_ORDER: [Cut; 12] = [
         Cut::SecondStep,
         Cut::Cpus,
         Cut::PlainWrites,
@@ -44,6 +51,11 @@ impl Cut {
         Cut::Unusual,
         Cut::Drive,
         Cut::Untested,
+        Cut::LeaderRows,
+        Cut::FurtherWarnings,
+        Cut::Limit,
+        Cut::Disk,
+        Cut::Table,
     ];
 }
 
@@ -53,50 +65,69 @@ pub(super) fn answer(
     findings: &Findings,
     cuts: &[Cut],
 ) -> (Vec<Block>, Vec<Line>) {
-    let (table, doubts) = modes::table(survey, findings);
+    let (table, doubts) = modes::table(survey, findings, cuts);
     let mut opening = decision::blocks(survey, findings);
     if !cuts.contains(&Cut::PlainWrites) {
         opening.extend(
             decision::plain_writes(survey, findings).map(lines::ended).map(Block::Paragraph),
         );
     }
+    let limit = limit(findings, !cuts.contains(&Cut::LimitEvidence));
     let mut lines = vec![
         ("Tested", Some(lines::brokers(survey))),
-        ("Limit", limit(findings, !cuts.contains(&Cut::LimitEvidence))),
+        ("Limit", limit.filter(|_| !cuts.contains(&Cut::Limit))),
     ];
     let is_kept = |(cut, _): &(Option<Cut>, Line)| cut.is_none_or(|cut| !cuts.contains(&cut));
-    lines.extend(conditions(survey, findings).into_iter().filter(is_kept).map(|(_, line)| line));
+    lines.extend(
+        conditions(survey, findings, cuts).into_iter().filter(is_kept).map(|(_, line)| line),
+    );
     let steps = if cuts.contains(&Cut::SecondStep) { 1 } else { NEXT.len() };
     lines.push(("Next", stacked(next_steps(survey, findings, doubts).take(steps))));
-    (vec![Block::group(opening), table.into()], lines)
+    let mut blocks = vec![Block::group(opening)];
+    if !cuts.contains(&Cut::Table) {
+        blocks.push(table.into());
+    }
+    (blocks, lines)
+}
+
+/// Returns the stacked `warnings`, or only the first if the others are among the `cuts`.
+pub(super) fn folded(warnings: Option<String>, cuts: &[Cut]) -> Option<String> {
+    let warnings = warnings?;
+    match warnings.split_once('\n').filter(|_| cuts.contains(&Cut::FurtherWarnings)) {
+        Some((first, _)) => Some(format!("{first} More are in the details")),
+        None => Some(warnings),
+    }
 }
 
 /// Returns the lines that only the report has: the summary's `cuts`, and the outage.
 pub(super) fn details(survey: &Survey, findings: &Findings, cuts: &[Cut]) -> Vec<Line> {
+    let of_limit = if cuts.contains(&Cut::Limit) { Cut::Limit } else { Cut::LimitEvidence };
     let mut all = vec![
         (Some(Cut::PlainWrites), ("No broker", decision::plain_writes(survey, findings))),
-        (Some(Cut::LimitEvidence), ("Limit", limit(findings, true))),
+        (Some(Cut::Disk), ("Disk", lines::disks(survey))),
+        (Some(of_limit), ("Limit", limit(findings, true))),
+        (Some(Cut::FurtherWarnings), ("Slow", drive::slow_drives(&survey.record))),
     ];
-    all.extend(conditions(survey, findings));
+    all.extend(conditions(survey, findings, cuts));
     all.retain(|(cut, _)| cut.is_some_and(|cut| cuts.contains(&cut)));
     let outage = ("Min ISR", min_isr_lines(&findings.outages, survey.record.outage()));
     all.into_iter().map(|(_, line)| line).chain([outage]).collect()
 }
 
 /// Returns the lines on the machine during the survey, each with the cut that removes it.
-fn conditions(survey: &Survey, findings: &Findings) -> Vec<(Option<Cut>, Line)> {
+fn conditions(survey: &Survey, findings: &Findings, cuts: &[Cut]) -> Vec<(Option<Cut>, Line)> {
     let mut lines = Vec::new();
     match findings.peak(Fsync).and_then(|peak| Some((peak, peak.usage()?))) {
         Some((peak, usage)) => {
             let is_rough = throughput::doubts_cpu_time(peak, findings.drift);
             // The line on the CPUs comes first, and those on the disk and the network follow.
-            let cuts = [Cut::Cpus, Cut::Drive, Cut::Drive].map(Some);
-            lines.extend(cuts.into_iter().zip(busy::lines(survey, &usage, Fsync.name(), is_rough)));
+            let own = [Cut::Cpus, Cut::Drive, Cut::Drive].map(Some);
+            lines.extend(own.into_iter().zip(busy::lines(survey, &usage, Fsync.name(), is_rough)));
         }
         None => lines.push((Some(Cut::Drive), ("Drive", drive::speeds(&survey.record)))),
     }
     lines.extend([
-        (None, ("Slow", drive::slow_drives(&survey.record))),
+        (None, ("Slow", folded(drive::slow_drives(&survey.record), cuts))),
         (None, lines::burst(survey, None)),
         (Some(Cut::Unusual), lines::unusual(survey)),
         (None, ("Long run", long_run(findings))),

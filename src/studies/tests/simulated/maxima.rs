@@ -1,9 +1,16 @@
 //! Tests the maxima of a default survey, and the summary that they lead to.
 
+use serde_json::json;
+
 use super::Case;
 use super::examples::case;
 use super::model::World;
+use crate::harness::machine::host_facts::HostFacts;
 use crate::kafka::types::DurabilityMode::{self, Fsync, PageCache};
+use crate::runtime::measure::environment::OtherWork;
+use crate::runtime::measure::warning::{Severity, Warning};
+use crate::studies::shared::disk_probes::{Device, Sample};
+use crate::studies::shared::disks::environment_of;
 use crate::studies::shared::findings::Findings;
 use crate::studies::shared::findings::maxima::Scenario;
 use crate::studies::shared::need::Outcome;
@@ -91,6 +98,7 @@ fn the_summary_states_only_the_differences_that_exceed_the_noise() {
         let summary = unwrapped(&printed_summary(survey));
         assert!(summary.contains(words), "{words}\n{summary}");
     };
+    says(&survey, "fsync costs acks=all ");
     says(&survey, "and at most ");
     says(&survey, "as durable, and not measurably cheaper.");
 
@@ -172,5 +180,57 @@ fn what_does_not_fit_the_summary_is_in_the_report() {
     let (summary, details) = (unwrapped(&printed_summary(&survey)), details_of(&survey));
     for words in ["% busy: brokers", "To plain file writes", "copies of the load", "hypervisor"] {
         assert_ne!(summary.contains(words), details.contains(words), "{words}\n{summary}");
+    }
+}
+
+#[test]
+fn the_longest_summary_keeps_to_its_lines_and_loses_no_kind_of_warning() {
+    let mut survey = Case::new(local_disk(), None).with("--budget 10m").run().unwrap().survey;
+    scale(&mut survey, Part::PeakSynced, &[0.3, 0.9, 0.6]);
+    let names = ["nvme0n1", "nvme1n1", "nvme2n1"];
+    let facts = names.map(|name| {
+        let disk =
+            json!({ "device": name, "model": "a model with a long name", "mount_point": "/" });
+        HostFacts { environment: json!({ "disk": disk }).into(), ..HostFacts::default() }
+    });
+    survey.results[0].environment.data_directories = environment_of(&facts).data_directories;
+    survey.results[0].environment.cpu.hypervisor = true.into();
+    let record = &mut survey.record;
+    let probe = |index: u32| Sample {
+        written_bytes: 1e9 * f64::from(index),
+        bytes_per_s: if index < 8 { 3e8 } else { 3e7 },
+    };
+    record.drive.probes = (0..16).map(probe).collect();
+    record.drive.devices.clear();
+    // Each disk adds a warning of every kind, and `printed_summary` checks the length.
+    for (index, name) in names.into_iter().enumerate() {
+        let record = &mut survey.record;
+        record.drive.devices.push(Device {
+            name: Some(name.to_owned()),
+            replicas: vec![index],
+            bytes_per_s: vec![9e8],
+            sync_ms: if index == 0 { 0.1 } else { 1.0 },
+            ..Device::default()
+        });
+        record.drive.other_work.push(OtherWork {
+            device: name.to_owned(),
+            cause: Some("a RAID resync, 3 % done".to_owned()),
+            read_bytes_per_s: 80e6,
+            busy_fraction: 0.4,
+            ..OtherWork::default()
+        });
+        for severity in [Severity::LessDurable, Severity::Distortion] {
+            let text = format!("{name} has a flaw, {}", ["which takes two lines"; 4].join(", "));
+            record.note(Warning::new(severity, text));
+        }
+        assert!(printed_summary(&survey).starts_with("fsync adds "));
+    }
+    let summary = printed_summary(&survey);
+    for label in ["Tested", "Busy", "Syncs", "Slow", "Burst", "Warning", "Next"] {
+        assert!(summary.lines().any(|line| line.starts_with(label)), "{label}\n{summary}");
+    }
+    let both = unwrapped(&summary) + &details_of(&survey);
+    for words in ["broker-3: nvme2n1", "nvme2n1 (broker 3)", "nvme2n1 has a flaw"] {
+        assert!(both.contains(words), "{words}\n{both}");
     }
 }
