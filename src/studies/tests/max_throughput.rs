@@ -77,3 +77,14 @@ fn a_lack_of_cpu_time_is_not_taken_for_slow_syncs_or_transfers() {
     round.usage.other_processes = 0.35;
     assert_eq!(label(&round), "other processes");
 }
+
+#[test]
+fn a_long_sync_limits_only_a_follower_that_waits_for_it_before_it_fetches() {
+    let labels = [false, true].map(|is_pipelined| {
+        let mut round = round(true, [0.30, 0.3, 0.2, 0.20, 0.10, 0.20]);
+        round.cycle.fill_ms = Some(1.0);
+        round.cycle.is_pipelined = is_pipelined;
+        label(&round)
+    });
+    assert_eq!(labels, ["disk syncs", "unclear"]);
+}

@@ -253,7 +253,7 @@ const IDLE_SYNCS: Limit = Limit {
     shown_by: fact(
         "even on the idle drive, syncs exceed the latency limit or keep the followers from \
          fetching fast enough",
-        |run| replication::is_idle_wait_too_long(run, run.seen.sync_ms),
+        |run| replication::is_idle_wait_too_long(run, replication::idle_sync_ms(run)),
     ),
     ruled_out_by: &[],
     sentence: |run| {
@@ -394,9 +394,11 @@ fn is_held_in_fetches(run: &Shortfall<'_>) -> bool {
 }
 
 /// Returns the time that a follower took to store one fetch, as a multiple of a probe's write plus
-/// one idle sync.
+/// one idle sync. Returns `None` for a pipelined follower, whose fetches queue behind each other
+/// on any disk.
 fn slowdown(run: &Shortfall<'_>) -> Option<f64> {
-    Some(run.seen.cycle.sync_ms? / (run.seen.sync_ms + run.record.drive.write_ms()))
+    let sync_ms = run.seen.cycle.sync_ms.filter(|_| !run.seen.cycle.is_pipelined)?;
+    Some(sync_ms / (run.seen.sync_ms + run.record.drive.write_ms()))
 }
 
 /// Returns whether the followers' writes took far longer than a probe's, as they do once a volume's

@@ -145,7 +145,7 @@ const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
     shown_by: UNSEEN_FOLLOWERS,
     ruled_out_by: &[fact(
         "syncs and round trips keep the followers from fetching fast enough",
-        |run| is_idle_wait_too_long(run, run.seen.sync_ms + run.seen.round_trip_ms),
+        |run| is_idle_wait_too_long(run, idle_sync_ms(run) + run.seen.round_trip_ms),
     )],
     sentence: |_| {
         "unclear. The followers or the consumers were slow; under acks=1, a client cannot tell \
@@ -161,11 +161,17 @@ const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
 const FOR_FETCHERS: &str =
     "check the network between the brokers, or use more --partitions and replica fetchers";
 
+/// Returns the milliseconds of one sync on the idle disk, as far as they can explain the failure.
+/// Every sync adds to the latency, but only one that delays a fetch can cause a backlog.
+pub(super) fn idle_sync_ms(run: &Shortfall<'_>) -> f64 {
+    if run.is_behind() { run.seen.cycle.delay_ms(run.seen.sync_ms) } else { run.seen.sync_ms }
+}
+
 /// Returns whether one sync on the idle disk plus one round trip take long enough to explain the
 /// failure, and `part_ms` (one of those two times) is a large part of their sum.
 pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let seen = run.seen;
-    let sum_ms = seen.sync_ms + seen.round_trip_ms;
+    let sum_ms = idle_sync_ms(run) + seen.round_trip_ms;
     let is_too_long =
         if run.is_behind() { seen.cycle.is_filled_by(sum_ms) } else { seen.is_slow_when_idle() };
     run.shows_machine() && is_too_long && part_ms >= NAMED_FRACTION * sum_ms
@@ -175,13 +181,13 @@ pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
 /// backlog, and `part_ms` (one of those two times) is a large part of their sum.
 fn fills_loaded_cycle(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let Some(sync_ms) = run.seen.cycle.sync_ms else { return false };
-    let sum_ms = sync_ms + run.seen.round_trip_ms;
+    let sum_ms = run.seen.cycle.delay_ms(sync_ms) + run.seen.round_trip_ms;
     run.is_behind() && run.seen.cycle.is_filled_by(sum_ms) && part_ms >= NAMED_FRACTION * sum_ms
 }
 
 pub(super) fn waits_for_syncs(run: &Shortfall<'_>) -> bool {
     let cycle = &run.seen.cycle;
-    let is_part = cycle.sync_ms.is_some_and(|ms| fills_loaded_cycle(run, ms));
+    let is_part = cycle.sync_ms.is_some_and(|ms| fills_loaded_cycle(run, cycle.delay_ms(ms)));
     !run.seen.waits_for_fetches
         && run.seen.sync_ms > 0.0
         && (cycle.syncing >= Some(DOMINANT_FRACTION) || is_part)
