@@ -159,15 +159,23 @@ pub(super) fn conclude(
     }
 }
 
-/// Returns whether `result` is valid, or was ended by `--max-write`, of which the summary warns,
-/// and has no other flaw.
+/// Returns whether `result` is valid, apart from the runs that `--max-write` ended or prevented, of
+/// which the summary warns.
 fn is_usable(result: &RunResult) -> bool {
     let is_capped = |cell: &Cell| cell.status_reason.as_deref() == Some(WRITE_CAP_REACHED);
-    let is_sound = |cell: &Cell| {
-        cell.repeats.is_empty() || (cell.status == Status::Complete && cell.errors.is_empty())
-    };
-    let mut others = result.cells.iter().filter(|cell| !is_capped(cell));
-    result.is_valid() || (result.cells.iter().any(is_capped) && others.all(is_sound))
+    if !result.cells.iter().any(is_capped) {
+        return result.is_valid();
+    }
+    let mut measured = result.clone();
+    measured.cells.retain(|cell| {
+        let is_prevented = cell.repeats.is_empty()
+            || (is_capped(cell) && cell.latency.acknowledged.count == 0 && cell.errors.is_empty());
+        !is_prevented
+    });
+    if measured.cells.iter().all(|cell| is_capped(cell) || cell.status == Status::Complete) {
+        measured.status = Status::Complete;
+    }
+    measured.is_valid()
 }
 
 /// Prints the last lines of the summary, which say where the details are. Scripts read the HTML
@@ -260,5 +268,44 @@ pub(super) fn failure(error: SurveyError) -> Failure {
         | SurveyError::Node(_)
         | SurveyError::Probe(_)
         | SurveyError::Delete(..) => Failure::failed(&error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::analysis::results::folder;
+    use crate::config::difference::Difference;
+
+    fn end(result: &mut RunResult, index: usize, reason: &str) {
+        result.status = Status::Partial;
+        result.cells[index].status = Status::Partial;
+        result.cells[index].status_reason = Some(reason.to_owned());
+    }
+
+    #[test]
+    fn the_write_cap_excuses_the_runs_that_it_ended_and_no_other_flaw() {
+        let whole = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let mut capped = whole.clone();
+        end(&mut capped, 0, WRITE_CAP_REACHED);
+        assert!(is_usable(&whole) && is_usable(&capped) && !capped.is_valid());
+
+        let mut prevented = capped.clone();
+        end(&mut prevented, 1, "not run");
+        prevented.cells[1].repeats.clear();
+        prevented.cells[0].latency.acknowledged.count = 0;
+        assert!(is_usable(&prevented));
+
+        for result in [whole, capped] {
+            let mut failed = result.clone();
+            end(&mut failed, 1, "a drive failed to write");
+            let mut empty = result.clone();
+            empty.cells[1].latency.acknowledged.count = 0;
+            let mut differing = result;
+            differing.differences.extend([Difference::new("engine", "epoll ran", "")]);
+            assert_eq!([&failed, &empty, &differing].map(is_usable), [false; 3]);
+            differing.differences.waive(&["engine".to_owned()]);
+            assert!(is_usable(&differing));
+        }
     }
 }

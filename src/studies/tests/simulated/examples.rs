@@ -15,6 +15,7 @@ use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::need::Outcome::{self, Fails, Holds, Inconclusive};
 use crate::studies::shared::page::by_load;
+use crate::studies::shared::request::SurveyError;
 use crate::studies::shared::schedule::Step;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System::{self, Ackmark, Kafka};
@@ -291,6 +292,16 @@ fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
         survey.cells(Part::HalfTails).first().expect(&notes).repeats[0].measured_s
     });
     assert!(capped < full, "{capped:?} {full:?}");
+}
+
+#[test]
+fn a_steady_state_run_fits_a_small_write_cap_or_is_refused_for_that_cap() {
+    // At the disk's own speed, even the shortest run would write 20 GB.
+    let world = World { bytes_per_s: 4e9, cpus: 4.0, ..World::default() };
+    let case = Case { only: Some(Step::Steady), ..Case::new(world, None) }.with("--budget 1m");
+    let answer = case.with("--max-write 12GB").run().unwrap();
+    assert!(!answer.survey.cells(Part::Steady).is_empty(), "{}", answer.printed);
+    assert!(matches!(case.with("--max-write 2GB").run(), Err(SurveyError::Wear(..))));
 }
 
 #[test]
