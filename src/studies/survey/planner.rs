@@ -270,7 +270,7 @@ impl<'a> Planner<'a> {
         let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
         let mut runs = parts.fold(Cost::default(), Cost::plus);
         runs.bytes *= self.record.drive.amplification();
-        // A further maximum is costed at its full length, so that it runs either whole or not at all.
+        // A further maximum is costed at its full length, so that it runs whole or not at all.
         if step == Step::Throughput {
             runs.bytes = runs.bytes.min(self.fixed_bytes(step) + self.throughput_bytes(step));
         }
