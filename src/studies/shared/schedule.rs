@@ -5,12 +5,25 @@
 //! thus sampled throughout the survey, and a larger budget gives more samples of everything. A
 //! round goes from the heaviest load to the lightest, which is the most easily disturbed.
 
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::workloads::Part;
 
 /// The smallest budget at which a survey includes the steps `partitions` and `steady` by default.
 pub(crate) const LARGE_BUDGET: Duration = Duration::from_secs(600);
+/// The smallest budget at which a survey also measures the maxima of tuned brokers and of keyed
+/// records.
+pub(crate) const MAXIMA_BUDGET: Duration = Duration::from_secs(180);
+/// The weight of the step `throughput` beside the further maxima, with which its shorter runs are
+/// repeated as often as theirs.
+const REPEATED_THROUGHPUT_WEIGHT: f64 = 54.0;
+/// The steps at maximum throughput, from the one that matters most to the decision on fsync.
+const MAXIMA: [Step; 4] = [Step::Throughput, Step::Keyed, Step::Tuned, Step::KeyedTuned];
+/// The fraction of the rounds' bytes that the maxima may take even if the other steps want more
+/// than the remainder. With the default write cap, it allows two repeats of the step `throughput`
+/// on a disk of 7 GB/s.
+const MAXIMA_BYTES_FRACTION: f64 = 0.85;
 const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
 const UNITS_MAX: u32 = 1_000;
@@ -26,6 +39,15 @@ pub(crate) enum Step {
     Distance,
     Partitions,
     Steady,
+    /// Maximum throughput under the preset `fast`.
+    #[value(skip)]
+    Tuned,
+    /// Maximum throughput with keyed records on many partitions. `KeyedTuned` measures it under the
+    /// preset `fast`.
+    #[value(skip)]
+    Keyed,
+    #[value(skip)]
+    KeyedTuned,
     /// The comparison runs of the `isr` step: without the min-ISR gate, and without waiting for the
     /// controller.
     #[value(skip)]
@@ -82,8 +104,11 @@ impl Cost {
 
 impl Step {
     /// The order of the steps within a round.
-    const ORDER: [Step; 10] = [
+    const ORDER: [Step; 13] = [
         Step::Throughput,
+        Step::Tuned,
+        Step::Keyed,
+        Step::KeyedTuned,
         Step::Rebuild,
         Step::Search,
         Step::Partitions,
@@ -115,6 +140,9 @@ impl Step {
             Step::Light,
             Step::Preset,
         ];
+        if budget >= MAXIMA_BUDGET {
+            steps.extend([Step::Tuned, Step::Keyed, Step::KeyedTuned]);
+        }
         if budget >= LARGE_BUDGET {
             steps.extend([Step::Partitions, Step::Steady]);
         }
@@ -124,6 +152,9 @@ impl Step {
     pub(crate) fn parts(self) -> &'static [Part] {
         match self {
             Step::Throughput => &[Part::PeakCached, Part::PeakSynced],
+            Step::Tuned => &[Part::PeakFast],
+            Step::Keyed => &[Part::KeyedCached, Part::KeyedSynced],
+            Step::KeyedTuned => &[Part::KeyedFast],
             Step::LightTails => &[Part::LightTails],
             Step::HalfTails => &[Part::HalfTails],
             Step::Preset => &[Part::Preset],
@@ -149,6 +180,9 @@ impl Step {
     pub(crate) fn label(self) -> &'static str {
         match self {
             Step::Throughput => "throughput",
+            Step::Tuned => "throughput with --set preset=fast",
+            Step::Keyed => "throughput with keyed records on many partitions",
+            Step::KeyedTuned => "throughput with keyed records and --set preset=fast",
             Step::Need => "your load",
             Step::Fast => "the same load with --set preset=fast",
             Step::Lowered => "a lighter load",
@@ -171,7 +205,22 @@ impl Step {
         }
     }
 
-    /// Returns whether the step's load is derived from the measured maximum throughput.
+    /// Returns whether the step measures maximum throughputs, in runs of a fixed length.
+    pub(crate) fn is_maximum(self) -> bool {
+        self == Step::Throughput || self.is_further_maximum()
+    }
+
+    /// Returns whether the step measures a maximum from which no load is derived. A survey leaves
+    /// such a step out if it does not fit.
+    pub(crate) fn is_further_maximum(self) -> bool {
+        self == Step::Tuned || self.is_keyed()
+    }
+
+    pub(crate) fn is_keyed(self) -> bool {
+        matches!(self, Step::Keyed | Step::KeyedTuned)
+    }
+
+    /// Returns whether the step's load or its cost is derived from the measured maximum throughput.
     pub(crate) fn needs_rates(self) -> bool {
         !matches!(self, Step::Throughput | Step::Steady | Step::Need | Step::OtherModes)
     }
@@ -181,6 +230,9 @@ impl Step {
     fn claim(self) -> (f64, u32) {
         match self {
             Step::Throughput => (24.0, 1),
+            Step::Tuned => (28.0, 0),
+            Step::Keyed => (50.0, 0),
+            Step::KeyedTuned => (34.0, 0),
             Step::Search => (40.0, 0),
             Step::Rebuild => (10.0, 1),
             Step::Partitions => (14.0, 1),
@@ -222,6 +274,29 @@ impl Account {
     }
 }
 
+/// How the bytes of the rounds are divided between the steps.
+#[derive(Debug)]
+struct Allowance {
+    /// The most repeats of each maximum, if there are further maxima and bytes are short.
+    units_max: BTreeMap<Step, u32>,
+    /// The most bytes that any other step may write, or infinity if they all fit.
+    step_bytes_max: f64,
+}
+
+impl Allowance {
+    fn bytes_max(&self, account: &Account) -> f64 {
+        let units_max = self.units_max.get(&account.step);
+        units_max.map_or(self.step_bytes_max, |units| f64::from(*units) * account.unit().bytes)
+    }
+
+    fn admits_repeat(&self, account: &Account) -> bool {
+        match self.units_max.get(&account.step) {
+            Some(units_max) => account.units < *units_max,
+            None => account.spent.bytes + account.unit().bytes <= self.step_bytes_max,
+        }
+    }
+}
+
 /// The rounds of a survey. [`Step::FIRST`] and [`Step::LAST`] are not part of them.
 #[derive(Debug)]
 pub(crate) struct Schedule {
@@ -249,6 +324,7 @@ impl Schedule {
         let all: Vec<_> = Step::ORDER.into_iter().filter(|step| all.contains(step)).collect();
         let weight = |step: Step| match step {
             Step::Throughput if !steps.contains(&step) => 0.0,
+            Step::Throughput if steps.contains(&Step::Keyed) => REPEATED_THROUGHPUT_WEIGHT,
             _ => step.claim().0,
         };
         let total: f64 = all.iter().map(|step| weight(*step)).sum();
@@ -272,14 +348,13 @@ impl Schedule {
 
     /// Returns the round and the next step that can finish within `left`, or `None` if no step can.
     pub(crate) fn next(&mut self, left: Duration) -> Option<(usize, Step)> {
-        let step_bytes_max = self.step_bytes_max();
+        let allowance = self.allowance();
         let written: f64 = self.accounts.iter().map(|account| account.spent.bytes).sum();
         let bytes_left = self.allowed.bytes - written;
         let fits = |account: &Account| {
             let unit = account.unit();
             let is_owed = account.units < account.units_min;
-            let has_share =
-                account.share > 0.0 && account.spent.bytes + unit.bytes <= step_bytes_max;
+            let has_share = account.share > 0.0 && allowance.admits_repeat(account);
             (is_owed || has_share)
                 && account.units < UNITS_MAX
                 && unit.seconds <= left.as_secs_f64()
@@ -331,25 +406,27 @@ impl Schedule {
         self.accounts.iter().map(|account| account.step)
     }
 
-    /// Yields the steps that have not had their minimum number of repeats.
+    /// Yields the steps that have not had their minimum number of repeats, and the further maxima
+    /// whose turn never came.
     pub(crate) fn missed(&self) -> impl Iterator<Item = Step> {
-        self.accounts
-            .iter()
-            .filter(|account| account.units < account.units_min)
-            .map(|account| account.step)
+        let is_missed = |account: &&Account| {
+            let is_wanted = account.step.is_further_maximum() && account.share > 0.0;
+            account.units < account.units_min.max(is_wanted.into())
+        };
+        self.accounts.iter().filter(is_missed).map(|account| account.step)
     }
 
     /// Yields the steps that get fewer repeats than their time allows, for lack of bytes.
     pub(crate) fn short_of_bytes(&self) -> impl Iterator<Item = Step> {
-        let step_bytes_max = self.step_bytes_max();
-        self.accounts
-            .iter()
-            .filter(move |account| account.wanted_bytes(self.allowed.seconds) > step_bytes_max)
-            .map(|account| account.step)
+        let allowance = self.allowance();
+        let is_short = move |account: &&Account| {
+            account.wanted_bytes(self.allowed.seconds) > allowance.bytes_max(account)
+        };
+        self.accounts.iter().filter(is_short).map(|account| account.step)
     }
 
     pub(crate) fn is_short_of_bytes(&self) -> bool {
-        self.step_bytes_max().is_finite()
+        self.short_of_bytes().next().is_some()
     }
 
     /// Returns the expected cost of all repeats of `step`, or `None` if it is not part of the
@@ -358,7 +435,7 @@ impl Schedule {
         let account = self.accounts.iter().find(|account| account.step == step)?;
         let bytes = account
             .wanted_bytes(self.allowed.seconds)
-            .min(self.step_bytes_max())
+            .min(self.allowance().bytes_max(account))
             .max(account.wanted_bytes(0.0));
         Some(Cost { seconds: account.unit().seconds * bytes / account.unit().bytes, bytes })
     }
@@ -377,23 +454,56 @@ impl Schedule {
             - self.allowed.bytes
     }
 
-    /// Returns the most bytes that one step may write, or infinity if all steps fit. Steps that
-    /// write little get all that they want, and the others divide the remainder equally.
-    fn step_bytes_max(&self) -> f64 {
-        let mut wanted: Vec<_> = self
-            .accounts
-            .iter()
-            .map(|account| account.wanted_bytes(self.allowed.seconds))
-            .collect();
-        wanted.sort_by(f64::total_cmp);
-        let mut left = self.allowed.bytes;
-        for (index, bytes) in wanted.iter().enumerate() {
-            let equal = left / (wanted.len() - index) as f64;
-            if *bytes > equal {
-                return equal;
-            }
-            left -= bytes;
-        }
-        f64::INFINITY
+    fn allowance(&self) -> Allowance {
+        let wanted = |account: &Account| account.wanted_bytes(self.allowed.seconds);
+        let is_short = self.accounts.iter().map(wanted).sum::<f64>() > self.allowed.bytes;
+        let is_rationed = is_short && self.steps().any(Step::is_further_maximum);
+        let (maxima, others): (Vec<&Account>, Vec<&Account>) =
+            self.accounts.iter().partition(|account| is_rationed && account.step.is_maximum());
+        let of_others: Vec<f64> = others.into_iter().map(wanted).collect();
+        let for_maxima = (self.allowed.bytes - of_others.iter().sum::<f64>())
+            .max(MAXIMA_BYTES_FRACTION * self.allowed.bytes);
+        let (units_max, bytes) =
+            repeats_within(&maxima, Cost { bytes: for_maxima, ..self.allowed });
+        Allowance { units_max, step_bytes_max: equal_part(of_others, self.allowed.bytes - bytes) }
     }
+}
+
+/// Returns how many repeats each of `maxima` gets within `allowed`, and the bytes of them all.
+///
+/// A shorter run would measure the disk's cache and the brokers' start, so only the number of runs
+/// gives way. Beyond the repeats that are owed, the steps get one each in the order of [`MAXIMA`],
+/// again and again. The step `throughput` thus has the two that a range needs before any other has
+/// one.
+fn repeats_within(maxima: &[&Account], allowed: Cost) -> (BTreeMap<Step, u32>, f64) {
+    let mut repeats = BTreeMap::new();
+    let mut bytes: f64 = maxima.iter().map(|account| account.wanted_bytes(0.0)).sum();
+    let ranked =
+        MAXIMA.into_iter().filter_map(|step| maxima.iter().find(|account| account.step == step));
+    let mut queue: VecDeque<_> = ranked.map(|account| (*account, account.units_min)).collect();
+    while let Some((account, units)) = queue.pop_front() {
+        let unit = account.unit();
+        let has_time = f64::from(units) * unit.seconds < account.share * allowed.seconds;
+        if has_time && units < UNITS_MAX && bytes + unit.bytes <= allowed.bytes {
+            bytes += unit.bytes;
+            queue.push_back((account, units + 1));
+        } else {
+            repeats.insert(account.step, units);
+        }
+    }
+    (repeats, bytes)
+}
+
+/// Returns the most of `bytes` that one step may write, or infinity if all that is `wanted` fits.
+/// Steps that write little get all that they want, and the others divide the remainder equally.
+fn equal_part(mut wanted: Vec<f64>, mut bytes: f64) -> f64 {
+    wanted.sort_by(f64::total_cmp);
+    for (index, own) in wanted.iter().enumerate() {
+        let equal = bytes / (wanted.len() - index) as f64;
+        if *own > equal {
+            return equal;
+        }
+        bytes -= own;
+    }
+    f64::INFINITY
 }

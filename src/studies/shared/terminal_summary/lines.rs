@@ -8,6 +8,7 @@ use crate::config::units::show_size;
 use crate::kafka::types::DurabilityMode::{self, PageCache};
 use crate::runtime::measure::storage_facts;
 use crate::studies::drive::cluster;
+use crate::studies::shared::disks;
 use crate::studies::shared::findings::verdict::UnbrokenRun;
 use crate::studies::shared::judge::limits::{BROKER, FETCH_QUOTA, Limit};
 use crate::studies::shared::judge::queues::Queue;
@@ -44,8 +45,13 @@ pub(super) fn step(advice: &str) -> String {
 /// Inserts `load` in brackets after the name with which the sentence on a `limit` begins, as in
 /// `drive bandwidth (at 80 MB/s). 3 copies of the load need 243 MB/s`.
 pub(super) fn limit_at(limit: &str, load: &str) -> String {
-    let (name, evidence) = limit.split_at(limit.find(". ").unwrap_or(limit.len()));
+    let (name, evidence) = split_limit(limit);
     format!("{name} (at {load}){evidence}")
+}
+
+/// Splits the sentence on a `limit` after the name with which it begins.
+pub(super) fn split_limit(limit: &str) -> (&str, &str) {
+    limit.split_at(limit.find(". ").unwrap_or(limit.len()))
 }
 
 pub(super) fn p99_limit(need: &Need) -> String {
@@ -85,6 +91,11 @@ pub(super) fn brokers(survey: &Survey) -> String {
         .get("zone_rtt")
         .map(|time| format!(", with an emulated round trip of {time}"));
     format!("{whose} on {machine}{}", delay.unwrap_or_default())
+}
+
+/// Describes each disk on a line of its own.
+pub(super) fn disks(survey: &Survey) -> Option<String> {
+    stacked(disks::describe(drive::environment(survey)))
 }
 
 pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {

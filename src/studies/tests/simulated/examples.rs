@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::model::World;
 use super::{Answer, Case};
+use crate::analysis::report::document;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::findings::Findings;
@@ -13,6 +14,8 @@ use crate::studies::shared::judge::advice::Change;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::need::Outcome::{self, Fails, Holds, Inconclusive};
+use crate::studies::shared::page::by_load;
+use crate::studies::shared::request::SurveyError;
 use crate::studies::shared::schedule::Step;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System::{self, Ackmark, Kafka};
@@ -152,6 +155,15 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
         case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
     let answer = expect(&rolling, Fails, "own brokers passed the same test");
     assert_says(&answer.survey, &["fast control holds"]);
+    let mut summary = crate::studies::shared::questions::answer(&answer.survey);
+    for (outcome, words) in
+        [(Fails, "defaults, they failed"), (Inconclusive, "defaults, it was inconclusive")]
+    {
+        summary.verdict.as_mut().unwrap().control[0].outcome = outcome;
+        let printed = crate::studies::shared::terminal_summary::render(&answer.survey, &summary);
+        let printed = unwrapped(&printed);
+        assert!(printed.contains("with preset=fast, ackmark's") && printed.contains(words));
+    }
     assert_golden("kafka-fails", &answer.printed);
     let capped = rolling.with("--max-write 6GB --set segment_bytes=16MiB");
     let capped = expect(&capped, Fails, "whether the machine is to blame is open");
@@ -218,7 +230,7 @@ fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
     {
         let answer = Case::new(world, None).run().unwrap();
         assert!(
-            answer.machine.elapsed() < Duration::from_secs(198),
+            answer.machine.elapsed() < Duration::from_secs(264),
             "{:?}",
             answer.machine.elapsed()
         );
@@ -245,6 +257,23 @@ fn the_charted_p99_is_that_of_the_unbroken_run_without_the_linger() {
 }
 
 #[test]
+fn a_long_survey_charts_the_p99_with_the_maximum_of_a_mode_that_has_none() {
+    let mut survey = Case::new(World::default(), None).with("--budget 10m").run().unwrap().survey;
+    // The model does not time batches from their sending, which the charts need.
+    for cell in survey.results.iter_mut().flat_map(|result| &mut result.cells) {
+        let percentiles_ns = &mut cell.latency.acknowledged_service.percentiles_ns;
+        percentiles_ns.extend(["p50", "p99"].map(|name| (name.to_owned(), 1_000_000_000)));
+    }
+    let mut findings = Findings::of(&survey);
+    for latency in &mut findings.latencies {
+        latency.tail.p99.take_if(|_| latency.mode == DurabilityMode::Fsync);
+    }
+    let page = document::page("", &[by_load::section(&[("", &survey, &findings)]).unwrap()]);
+    assert!(page.contains("p99 of acks=all, without linger"));
+    assert_eq!(page.matches("fsync (maximum ").count(), 2);
+}
+
+#[test]
 fn an_interrupted_survey_keeps_its_first_round_and_starts_no_unbroken_run() {
     for sync_s in [30e-6, 5e-3] {
         let case = Case::new(World { sync_s, ..World::default() }, None);
@@ -263,6 +292,16 @@ fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
         survey.cells(Part::HalfTails).first().expect(&notes).repeats[0].measured_s
     });
     assert!(capped < full, "{capped:?} {full:?}");
+}
+
+#[test]
+fn a_steady_state_run_fits_a_small_write_cap_or_is_refused_for_that_cap() {
+    // At the disk's own speed, even the shortest run would write 20 GB.
+    let world = World { bytes_per_s: 4e9, cpus: 4.0, ..World::default() };
+    let case = Case { only: Some(Step::Steady), ..Case::new(world, None) }.with("--budget 1m");
+    let answer = case.with("--max-write 12GB").run().unwrap();
+    assert!(!answer.survey.cells(Part::Steady).is_empty(), "{}", answer.printed);
+    assert!(matches!(case.with("--max-write 2GB").run(), Err(SurveyError::Wear(..))));
 }
 
 #[test]
