@@ -79,6 +79,7 @@ mod tests {
         let paths = [
             undescribed("workload", &super::workload::json_schema()),
             undescribed("result", &schema::json_schema()),
+            undescribed("survey", &stored::json_schema()),
             undescribed("isr-cost", &isr_cost::stored::json_schema()),
         ];
         assert!(paths.iter().all(Vec::is_empty), "{paths:#?}");

@@ -12,6 +12,7 @@ use crate::cli::exit::Failure;
 use crate::cli::say;
 use crate::config::difference::Difference;
 use crate::config::units::{self, Scalar, duration_from_str};
+pub(in crate::cli) use crate::config::units::{Rate, data_size as size, rate_with_unit as rate};
 use crate::config::workload::Client;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::capacity::Goal;
@@ -94,16 +95,6 @@ pub(super) struct TuningFlags {
 enum Wanted {
     Load(Rate),
     Max,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(in crate::cli) enum Rate {
-    Bytes(u64),
-    Bits(u64),
-    Records(u64),
-    /// A rate in records per second that was written like `50M/s`, which may be a typo for
-    /// `50MB/s`.
-    Millions(u64),
 }
 
 impl Rate {
@@ -333,48 +324,11 @@ pub(in crate::cli) fn mode_parser() -> impl TypedValueParser<Value = String> {
     })
 }
 
-/// Parses an amount of data, such as `500MB`, `64GiB` or `1TB`, into bytes. KB means 1,000 bytes
-/// here, which would be ambiguous only in a block size.
-pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
-    let text = text.to_ascii_lowercase();
-    let factor = match (text.contains('t'), text.contains('i')) {
-        (false, _) => 1,
-        (true, false) => 1_000,
-        (true, true) => 1_024,
-    };
-    let bytes = units::size(&scalar(&text.replace('t', "g")))
-        .ok()
-        .and_then(|bytes| bytes.checked_mul(factor));
-    bytes.ok_or_else(|| "must be a size such as 500MB, 64GiB or 1TB".to_owned())
-}
-
 fn wanted(text: &str) -> Result<Wanted, String> {
     match text {
         "max" => Ok(Wanted::Max),
         _ => rate(text).map(Wanted::Load).map_err(|allowed| allowed + ", or max"),
     }
-}
-
-/// Parses a rate in bytes, bits or records per second. A bare number is refused because it could
-/// mean bytes or records, and `mb/s` because it could mean bits or bytes.
-pub(in crate::cli) fn rate(text: &str) -> Result<Rate, String> {
-    let text = text.trim().replace("bps", "bit/s").replace("Bps", "B/s");
-    let text = ["K", "M", "G"]
-        .iter()
-        .fold(text, |text, prefix| text.replace(&format!("{prefix}b/"), &format!("{prefix}bit/")));
-    let amount = ["/s", "/sec"].iter().find_map(|per| text.strip_suffix(per));
-    let quantity = amount.unwrap_or(&text).trim();
-    let rate = match ["bit", "bits", "Bit"].iter().find_map(|unit| quantity.strip_suffix(unit)) {
-        Some(bits) => size(bits).map(Rate::Bits).ok(),
-        None if quantity.ends_with('B') => size(quantity).map(Rate::Bytes).ok(),
-        None => {
-            let kind = if quantity.ends_with(['M', 'm']) { Rate::Millions } else { Rate::Records };
-            amount.and_then(|_| units::rate(&scalar(&text)).map(kind).ok())
-        }
-    };
-    rate.ok_or_else(|| {
-        "must be bytes, bits or records per second, such as 50MB/s, 400Mbit/s or 20k/s".to_owned()
-    })
 }
 
 fn p99(text: &str) -> Result<Duration, String> {

@@ -127,6 +127,7 @@ pub(crate) struct Budget {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct WriteCap {
+    /// The limit on the bytes that all replicas together write.
     pub(crate) bytes: f64,
     /// The bytes per second that all replicas together are planned to write during a verdict's run.
     pub(crate) run_bytes_per_s: f64,

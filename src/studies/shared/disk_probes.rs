@@ -106,13 +106,16 @@ impl Device {
 pub(crate) struct Sample {
     /// The bytes that the whole survey had written when this sample was taken.
     pub(crate) written_bytes: f64,
+    /// The speed of the writes, in bytes per second.
     pub(crate) bytes_per_s: f64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Slowdown {
+    /// The disk's speed before the slowdown, in bytes per second.
     pub(crate) from_bytes_per_s: f64,
+    /// The disk's speed after the slowdown, in bytes per second.
     pub(crate) to_bytes_per_s: f64,
     /// The slowdown began between these two totals of bytes written.
     pub(crate) between_bytes: (f64, f64),

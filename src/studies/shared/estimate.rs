@@ -24,7 +24,10 @@ pub(crate) struct Estimate {
     /// the rounds, a mean or a quantile.
     #[serde(rename = "median")]
     pub(crate) value: f64,
+    /// The lower and the upper bound of the value's uncertainty; null if there were too few rounds
+    /// to estimate it.
     pub(crate) range: Option<(f64, f64)>,
+    /// The number of rounds, or of parts of one run, behind the value.
     pub(crate) rounds: usize,
 }
 

@@ -40,21 +40,28 @@ pub(crate) struct Need {
     /// The required throughput in bytes per second, counting each record's value once, before
     /// compression.
     pub(crate) bytes_per_s: f64,
+    /// The limit, in milliseconds, on the p99 of the time until a record is acknowledged; null if
+    /// there is none.
     pub(crate) p99_ms: Option<f64>,
     /// The limit, in milliseconds, on the p99 of the time from a record's scheduled send until a
     /// consumer has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) end_to_end_p99_ms: Option<f64>,
+    /// The number of partitions, if it was specified.
     pub(crate) partitions: Option<u32>,
+    /// The size of each record's value, in bytes.
     pub(crate) record_bytes: u32,
+    /// The producers' `acks`.
     pub(crate) acks: String,
     /// The producers' linger in microseconds (`load.linger`), if the user set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) linger_us: Option<u64>,
     /// The durability modes that decide the verdict and the exit status.
     pub(crate) durability: Vec<String>,
+    /// The kind of brokers that must sustain the load.
     #[serde(default)]
     pub(crate) system: System,
+    /// The user's producer and broker settings.
     #[serde(default)]
     pub(crate) setup: Setup,
 }
@@ -84,7 +91,9 @@ impl Outcome {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Finding {
+    /// Whether the load holds.
     pub(crate) outcome: Outcome,
+    /// The reason for the outcome, in words.
     pub(crate) reason: String,
     /// What to try next.
     pub(crate) advice: Option<String>,

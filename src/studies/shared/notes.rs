@@ -8,6 +8,7 @@ use crate::runtime::measure::warning::{Severity, Warning};
 #[derive(Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct StoredNotes {
+    /// The warnings about the survey as a whole.
     notes: Vec<String>,
     /// The entries of `notes` with their severities. Earlier releases did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

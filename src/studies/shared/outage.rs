@@ -30,8 +30,11 @@ const POINTS: u64 = 150;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Outage {
+    /// The lag limit (`replica.lag.time.max.ms`).
     pub(crate) lag_ms: u16,
+    /// The milliseconds for which the followers are paused.
     pub(crate) away_ms: u16,
+    /// The milliseconds from the start of one pause to that of the next.
     pub(crate) period_ms: u16,
 }
 
@@ -58,24 +61,30 @@ impl Outage {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Timeline {
+    /// When the followers were paused.
     pub(crate) paused_ms: f64,
+    /// When the followers were resumed.
     pub(crate) resumed_ms: f64,
     /// Each size of the ISR, as a pair of the time at which the leader learned of it and the size.
     pub(crate) isr_sizes: Vec<(f64, usize)>,
+    /// The progress of the load, in chronological order.
     pub(crate) points: Vec<Point>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Point {
+    /// The milliseconds since the start of the load.
     pub(crate) at_ms: f64,
-    /// The number of records that were acknowledged up to this point. `committed` likewise counts
-    /// the committed ones.
+    /// The number of records that were acknowledged up to this point.
     pub(crate) acknowledged: u64,
+    /// The number of records that were committed up to this point.
     pub(crate) committed: u64,
     /// The longest wait for an acknowledgement, in milliseconds, among the records scheduled since
-    /// the previous point. `committed_after_ms` is the longest wait for a commit.
+    /// the previous point.
     pub(crate) acknowledged_after_ms: Option<f64>,
+    /// The longest wait for a commit, in milliseconds, among the records scheduled since the
+    /// previous point.
     pub(crate) committed_after_ms: Option<f64>,
 }
 

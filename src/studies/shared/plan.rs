@@ -101,9 +101,13 @@ pub(crate) struct Sizes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Plan {
+    /// The number of event loops of each broker.
     pub(crate) shards: u8,
+    /// The number of the load generator's threads.
     pub(crate) driver_threads: u8,
+    /// Whether threads are pinned to CPUs.
     pub(crate) pin: bool,
+    /// Whether the disk is so slow that the survey uses longer slices and fewer requests in flight.
     pub(crate) slow_disk: bool,
     /// The measured time, in milliseconds, of one short repeat (slice) of the workload with many
     /// partitions.

@@ -69,15 +69,20 @@ pub(crate) const CAUSES: [Cause; 5] = [OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLE
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Slice {
+    /// The durability mode.
     pub(crate) durability: String,
+    /// The rate that was asked for, in records per second.
     pub(crate) rate_per_s: f64,
+    /// The rate that was achieved, in records per second.
     pub(crate) achieved_per_s: f64,
     /// The number of records that were scheduled but never acknowledged.
     pub(crate) missing_records: u64,
+    /// The distribution of the latencies.
     pub(crate) latency: Latency,
     /// The stage in which the records near the slice's p99 spent the most time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) slowest_stage: Option<String>,
+    /// The measures of interference, such as CPU steal, in the same form as in a result's repeat.
     pub(crate) contamination: Value,
 }
 

@@ -58,6 +58,7 @@ const VERSION: u32 = 1;
 struct Document<'a> {
     #[serde(flatten)]
     record: &'a Record,
+    /// The answers, with their tables and warnings.
     summary: &'a Summary,
 }
 
@@ -75,9 +76,13 @@ pub(crate) fn json_schema() -> serde_json::Value {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Record {
+    /// The version of this format.
     pub(crate) survey_version: u32,
+    /// When the survey started, in RFC 3339 format.
     pub(crate) started_at: String,
+    /// The time limit (`--budget`), in seconds.
     pub(crate) budget_s: f64,
+    /// The sizes that the workloads were generated from.
     pub(crate) plan: Plan,
     /// The number of distinct devices that hold the three brokers' data.
     pub(crate) devices: usize,
@@ -96,10 +101,13 @@ pub(crate) struct Record {
     /// The command line, if the survey was run with `--need`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) command: Vec<String>,
+    /// The required load (`--need`); null if there was none.
     #[serde(default)]
     pub(crate) need: Option<Need>,
+    /// The timing of the injected outage of the followers.
     #[serde(default)]
     pub(crate) outage: Option<Outage>,
+    /// The course of one outage under `acks=1`.
     #[serde(default)]
     pub(crate) timeline: Option<Timeline>,
     /// For each `page-cache` run at maximum throughput, the seconds from the end of its load until
@@ -118,9 +126,10 @@ pub(crate) struct Record {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) control_writes: Option<ControlWrites>,
     /// The measurements of the short runs at other rates that follow a verdict, to find the highest
-    /// load. `short_steps` has the judgement of each, which earlier releases did not store.
+    /// load.
     #[serde(default)]
     pub(crate) trials: Vec<Slice>,
+    /// The judgement of each run in `trials`. Earlier releases did not store it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) short_steps: Vec<Trial>,
     /// The answer to `--need max`.
@@ -129,11 +138,13 @@ pub(crate) struct Record {
     /// The bytes that all replicas and disk probes wrote.
     #[serde(default)]
     pub(crate) written_bytes: Option<u64>,
+    /// How the tail latencies, the throughputs and the verdict were measured.
     #[serde(default)]
     pub(crate) method: Method,
     /// The durability modes that the survey planned to measure.
     #[serde(default)]
     pub(crate) modes: Vec<String>,
+    /// The description of the disk, and its speeds without brokers.
     #[serde(default)]
     pub(crate) drive: Drive,
     /// The seconds from the end of the required load until its data in the page cache was on disk.
@@ -147,8 +158,10 @@ pub(crate) struct Record {
     /// workload.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) advice_write_back_s: BTreeMap<String, f64>,
+    /// The version of Apache Kafka, if the survey started Kafka's brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kafka_version: Option<String>,
+    /// The running cluster that `ackmark drive` loaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cluster: Option<Cluster>,
     /// The verdict, if it was known without running the load.
@@ -175,7 +188,9 @@ pub(crate) struct Record {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ControlWrites {
+    /// The measurements of the run.
     pub(crate) slice: Slice,
+    /// The duration of the run, in seconds.
     pub(crate) seconds: f64,
 }
 

@@ -14,9 +14,13 @@ pub(crate) use crate::analysis::report::words::capitalised;
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Summary {
+    /// The machine or the cluster that was measured, in words.
     pub(crate) host: String,
+    /// The brokers, the topic and the records, in words.
     pub(crate) setup: String,
+    /// The legend of the values' ranges and marks.
     pub(crate) uncertainty: String,
+    /// A section for each question that the survey answers.
     pub(crate) sections: Vec<Section>,
     /// The warnings that change how the measurements should be read.
     pub(crate) cautions: Vec<String>,
@@ -25,6 +29,7 @@ pub(crate) struct Summary {
     /// The verdict in a sentence, or how to get one.
     #[cfg_attr(test, schemars(default))]
     pub(crate) conclusion: String,
+    /// The verdict on the required load; null if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) verdict: Option<Verdict>,
     /// The disk's slowdown during the survey; null if it kept its speed.
@@ -36,9 +41,13 @@ pub(crate) struct Summary {
 #[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Section {
+    /// The question that the section answers.
     pub(crate) question: &'static str,
+    /// The answers, in sentences.
     pub(crate) answers: Vec<String>,
+    /// The measurements behind the answers.
     pub(crate) tables: Vec<Table>,
+    /// How the values were measured.
     pub(crate) method: String,
 }
 
@@ -47,9 +56,12 @@ pub(crate) struct Section {
 pub(crate) struct Table {
     /// The table's identifier. This is the same in every survey, as are the column and row labels.
     pub(crate) id: &'static str,
+    /// The table's title.
     pub(crate) title: String,
+    /// The headings of the columns.
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     pub(crate) columns: Vec<Column>,
+    /// The table's rows.
     pub(crate) rows: Vec<Row>,
     /// Whether this is a main table. Main tables come first in the HTML report, and are compared
     /// between surveys.
@@ -93,7 +105,9 @@ impl Column {
 #[derive(Debug, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Row {
+    /// The row's label.
     pub(crate) label: String,
+    /// The row's values, in the order of the columns.
     pub(crate) entries: Vec<Entry>,
 }
 

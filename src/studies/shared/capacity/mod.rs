@@ -35,6 +35,7 @@ const LOWER_BOUND_ONLY_FACTOR: f64 = 2.0;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Goal {
+    /// The highest load to try (`--up-to`), in bytes per second; null if there is no limit.
     pub(crate) up_to_bytes_per_s: Option<f64>,
 }
 
@@ -51,9 +52,11 @@ pub(crate) struct Capacity {
     /// Whether the capacity is only a lower bound, because something other than the brokers ended
     /// the search.
     pub(crate) is_at_least: bool,
+    /// Why the search ended.
     pub(crate) ended_by: End,
     /// The runs of the search, in chronological order.
     pub(crate) trials: Vec<Trial>,
+    /// The loads that were stopped, or not started, to protect a cluster's other clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) stops: Vec<Stop>,
     /// The runs that failed or stalled once, but did better when repeated. These are not listed in
@@ -63,6 +66,7 @@ pub(crate) struct Capacity {
     /// A run that failed or stalled, and that could not be repeated before the search ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unconfirmed: Option<Trial>,
+    /// Set if several loads missed the latency limit with about the same p99.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) plateau: Option<Plateau>,
     /// The result of the load that failed, which is stored in a file of its own.
@@ -74,7 +78,9 @@ pub(crate) struct Capacity {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Stop {
+    /// The load, in bytes per second.
     pub(crate) bytes_per_s: f64,
+    /// What the safety checks observed.
     pub(crate) sign: Sign,
 }
 

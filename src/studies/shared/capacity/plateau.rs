@@ -20,8 +20,9 @@ pub(super) const NARROW_SPAN: f64 = 3.9;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Plateau {
     /// The lowest and the highest of the loads that missed the limit with about the same p99, in
-    /// bytes per second. `p99_ms` has the lowest and the highest p99.
+    /// bytes per second.
     pub(crate) bytes_per_s: (f64, f64),
+    /// The lowest and the highest p99 of these loads, in milliseconds.
     pub(crate) p99_ms: (f64, f64),
     /// The second search, under a looser latency limit. Null if no time was left, and on a running
     /// cluster.
@@ -33,9 +34,13 @@ pub(crate) struct Plateau {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Looser {
+    /// The looser p99 limit, in milliseconds.
     pub(crate) p99_ms: f64,
+    /// The highest load, in bytes per second, that held under this limit.
     pub(crate) holds_bytes_per_s: Option<f64>,
+    /// The lowest load, in bytes per second, that failed under this limit.
     pub(crate) fails_bytes_per_s: Option<f64>,
+    /// The runs of this search.
     pub(crate) trials: Vec<Trial>,
 }
 

@@ -15,21 +15,32 @@ use crate::studies::shared::questions::reasons::Explanation;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Trial {
+    /// The brokers' durability mode.
     pub(crate) durability: String,
+    /// The load, in bytes per second.
     pub(crate) bytes_per_s: f64,
     /// Whether the run was planned to be long enough for the outcome HOLDS. Otherwise it is a short
     /// step, which only guides the search.
     pub(crate) is_whole: bool,
+    /// The measured time, in seconds.
     pub(crate) measured_s: f64,
+    /// Whether the load holds.
     pub(crate) outcome: Outcome,
+    /// The reason for the outcome, in words.
     pub(crate) reason: String,
+    /// What the records were observed to wait for. Null if the run neither failed nor had a late
+    /// record.
     pub(crate) cause: Option<String>,
+    /// What was busy, and what limited the load.
     pub(crate) explanation: Option<Explanation>,
     /// The stage in which the records near the p99 spent the most time. Set only if no backlog (of
     /// producers, followers, consumers or the disk) grew.
     pub(crate) slowest_stage: Option<String>,
+    /// The median time until a record was acknowledged, in milliseconds.
     pub(crate) p50_ms: Option<f64>,
+    /// The p99 of the time until a record was acknowledged, in milliseconds.
     pub(crate) p99_ms: Option<f64>,
+    /// The p99 of the time until a consumer had a record, in milliseconds.
     pub(crate) end_to_end_p99_ms: Option<f64>,
     /// What the client observed of the brokers. Set only for a load that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -51,9 +62,9 @@ pub(crate) struct Trial {
     /// The throughput, in bytes per second, that the system achieved while it was overloaded and a
     /// queue grew.
     pub(crate) limit_bytes_per_s: Option<f64>,
-    /// The seconds since the previous trial ended. `acknowledged_bytes` has the bytes that were
-    /// acknowledged in that time.
+    /// The seconds since the previous trial ended.
     pub(crate) took_s: f64,
+    /// The bytes that were acknowledged during `took_s`.
     pub(crate) acknowledged_bytes: f64,
     /// The upper bound of the fraction of records that stalls and segment rolls make late. Set only
     /// if those, and not a throughput limit, are the problem.

@@ -10,10 +10,11 @@ use crate::analysis::results::culprit::{GAP, LATE_FRACTION_MAX, late_share};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct LateBrokers {
+    /// The ids of these leaders.
     pub(crate) brokers: Vec<i32>,
     /// The percentage of late records among those that these brokers acknowledged.
-    /// `others_late_percent` is that of the other brokers.
     pub(crate) late_percent: f64,
+    /// The percentage of late records among those that the other brokers acknowledged.
     pub(crate) others_late_percent: f64,
 }
 

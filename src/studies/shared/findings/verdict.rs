@@ -43,9 +43,11 @@ const STALLS_EXPECTED: f64 = 3.0;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Verdict {
+    /// The required load and its limits.
     pub(crate) need: Need,
     /// The worst outcome among the requested durability modes.
     pub(crate) outcome: Outcome,
+    /// The verdict for each durability mode.
     pub(crate) modes: Vec<ModeVerdict>,
     /// In a verdict on Kafka, the control: the same runs on ackmark's brokers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -58,13 +60,18 @@ pub(crate) struct Verdict {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct ModeVerdict {
+    /// The brokers' durability mode.
     pub(crate) durability: String,
+    /// Whether the load holds in this mode.
     pub(crate) outcome: Outcome,
+    /// The reason for the outcome, in words.
     pub(crate) reason: String,
+    /// The p99 of the time until a record was acknowledged, in milliseconds.
     pub(crate) p99_ms: Option<Estimate>,
-    /// The highest load, in bytes per second, that met the requirement. `exceeded_at_bytes_per_s`
-    /// is the lowest load above it that did not.
+    /// The highest load, in bytes per second, that met the requirement.
     pub(crate) highest_bytes_per_s: Option<f64>,
+    /// The lowest load above `highest_bytes_per_s`, in bytes per second, that did not meet the
+    /// requirement.
     pub(crate) exceeded_at_bytes_per_s: Option<f64>,
     /// Whether the search ended before `highest_bytes_per_s` and `exceeded_at_bytes_per_s` were
     /// close together.
@@ -95,12 +102,15 @@ pub(crate) struct ModeVerdict {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct UnbrokenRun {
+    /// The measured time, in seconds.
     pub(crate) measured_s: f64,
     /// The percentage of records that exceeded the latency limit, with the confidence bounds that
     /// decide the verdict.
     pub(crate) late_percent: Option<Estimate>,
+    /// The median time until a record was acknowledged, in milliseconds.
     #[serde(default)]
     pub(crate) p50_ms: Option<f64>,
+    /// The longest time until a record was acknowledged, in milliseconds.
     pub(crate) worst_ms: f64,
     /// The cause of the stalls that delayed most of the late records. Null if those records were
     /// not in stalls.
@@ -114,8 +124,11 @@ pub(crate) struct UnbrokenRun {
     /// The number of segment rolls per log. This field, `deletions_per_log` and `segment_bytes` are
     /// null if the brokers are not ackmark's and do not reveal them.
     pub(crate) rolls_per_log: Option<f64>,
+    /// The number of segment deletions per log.
     pub(crate) deletions_per_log: Option<f64>,
+    /// The size of a segment, in bytes.
     pub(crate) segment_bytes: Option<u64>,
+    /// Whether the segments were made smaller for the run.
     pub(crate) has_scaled_segments: bool,
     /// The percentage of records that were never acknowledged. If there are any, `worst_ms` is a
     /// lower bound. Above 1 %, so is the p99.
@@ -125,8 +138,10 @@ pub(crate) struct UnbrokenRun {
     /// `late_percent`.
     #[serde(default)]
     pub(crate) unseen_late_percent: Option<f64>,
+    /// The leaders whose records were late far more often than the others', if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) late_brokers: Option<LateBrokers>,
+    /// What the client observed of the brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_view: Option<ClientView>,
     /// Whether one or two stalls decide the p99.
@@ -139,6 +154,7 @@ pub(crate) struct UnbrokenRun {
     /// The longest such time of any consumed record, in milliseconds.
     #[serde(default)]
     pub(crate) end_to_end_worst_ms: Option<f64>,
+    /// What happened to the records that were not delivered.
     #[serde(default)]
     pub(crate) account: Account,
     /// The throughput that the disk sustained. Null unless a disk was observed at its limit.
@@ -153,7 +169,9 @@ pub(crate) struct UnbrokenRun {
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Rebuilt {
+    /// Whether the load holds while a replica is being rebuilt.
     pub(crate) outcome: Outcome,
+    /// The p99 of the time until a record was acknowledged, in milliseconds.
     pub(crate) p99_ms: Option<f64>,
     /// The seconds that the slowest rebuild took. Null unless every rebuild finished.
     pub(crate) took_s: Option<f64>,

@@ -23,14 +23,18 @@ const OTHER_LOGS_BYTES: f64 = 1e6;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Account {
+    /// The number of records that were scheduled to be sent.
     pub(crate) due_records: u64,
     /// The number of records that the producers gave up on after an error.
     pub(crate) refused_records: u64,
     /// The number of records that were never sent. This count, `unanswered_records` and
     /// `unread_records` are zero if the load ended without waiting for its backlog to drain.
     pub(crate) unsent_records: u64,
+    /// The number of records that were sent, but got no response.
     pub(crate) unanswered_records: u64,
+    /// The number of records that the consumers had not read by the end.
     pub(crate) unread_records: u64,
+    /// The error with which the sync of the logs after the load failed, if it did.
     pub(crate) write_error: Option<String>,
     /// Whether a sync returned although its bytes had not reached the disk.
     pub(crate) are_syncs_ignored: bool,

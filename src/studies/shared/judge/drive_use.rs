@@ -27,7 +27,9 @@ const QUEUED_SYNCS: f64 = 2.0;
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Sustained {
+    /// The bytes that the disk wrote per second.
     pub(crate) bytes_per_s: f64,
+    /// The write requests that the disk completed per second.
     pub(crate) writes_per_s: f64,
     /// The number of replicas on this disk.
     pub(crate) copies: f64,

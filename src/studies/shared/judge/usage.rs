@@ -42,22 +42,26 @@ const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Usage {
+    /// The number of CPUs that the fractions refer to.
     pub(crate) cpus: f64,
     /// The CPU use of the brokers and controllers. With `--hosts`, this is the busiest broker's use
     /// of its own host.
     pub(crate) brokers: Option<f64>,
+    /// The CPU use of the load generator.
     pub(crate) load_generator: Option<f64>,
     /// Whether the brokers ran on the load generator's machine.
     #[serde(skip)]
     pub(crate) is_beside_load_generator: bool,
+    /// The CPU use of processes that are not part of the run.
     pub(crate) other_processes: f64,
+    /// The CPU time that the hypervisor took (steal time).
     pub(crate) stolen: f64,
     /// The total CPU use, including the brokers, the load generator, other processes, steal time
     /// and the kernel's own threads.
     pub(crate) busy: Option<f64>,
-    /// The fraction of the time in which some thread waited for a CPU. `throttled` is the fraction
-    /// in which a CPU quota held the processes back.
+    /// The fraction of the time in which some thread waited for a CPU.
     pub(crate) waiting: Option<f64>,
+    /// The fraction of the time in which a CPU quota held the processes back.
     pub(crate) throttled: f64,
     /// The fraction of the time in which the brokers' busiest thread ran or waited for a CPU.
     pub(crate) broker_thread: Option<f64>,
@@ -65,18 +69,21 @@ pub(crate) struct Usage {
     pub(crate) broker_queued: Option<f64>,
     /// The control group's CPU quota, as a number of CPUs.
     pub(crate) cpu_quota: Option<f64>,
-    /// The bytes per second that other processes read from the disks. The next two fields are their
-    /// read requests and their written bytes per second.
+    /// The bytes per second that other processes read from the disks.
     pub(crate) other_read_bytes_per_s: f64,
+    /// The read requests per second that other processes sent to the disks.
     pub(crate) other_reads_per_s: f64,
+    /// The bytes per second that other processes wrote to the disks.
     pub(crate) other_write_bytes_per_s: f64,
     /// The control group's limits on the brokers' writes to the slowest disk.
     pub(crate) write_limits: WriteLimits,
-    /// The name of the busiest disk. The next three fields are its bytes and requests written per
-    /// second, and its utilisation from 0 to 1.
+    /// The name of the busiest disk.
     pub(crate) drive: Option<String>,
+    /// The bytes per second that the busiest disk wrote.
     pub(crate) drive_bytes_per_s: Option<f64>,
+    /// The write requests per second of the busiest disk.
     pub(crate) drive_writes_per_s: Option<f64>,
+    /// The utilisation of the busiest disk, from 0 to 1.
     pub(crate) drive_utilisation: Option<f64>,
     /// The bytes per second that the slowest disk can write sequentially.
     pub(crate) drive_bytes_per_s_max: Option<f64>,

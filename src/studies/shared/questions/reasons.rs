@@ -24,15 +24,18 @@ use crate::studies::shared::{budget, segments};
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub(crate) struct Explanation {
+    /// What the run achieved, in words.
     pub(crate) result: String,
     /// The bottleneck's name, for programs. `limit_words` is the summary's sentence on it. Both are
     /// null if no bottleneck was named, as when the load was sustained.
     pub(crate) limit: Option<String>,
+    /// The summary's sentence on the bottleneck; null if none was named.
     pub(crate) limit_words: Option<String>,
     /// The name of a second bottleneck that the evidence supports as well.
     pub(crate) second_limit: Option<String>,
     /// The advice that addresses the bottleneck.
     pub(crate) remedy: Option<String>,
+    /// How busy the CPUs and the disk were.
     pub(crate) usage: Usage,
 }
 
