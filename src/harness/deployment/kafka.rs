@@ -18,7 +18,7 @@ use crate::config::setup::brokers::SHARED;
 use crate::config::workload::{Cluster as Settings, Fetching};
 use crate::kafka::types::BrokerId;
 
-use super::child::{Launch, end_with_parent};
+use super::child::{JOINING, Launch, end_with_parent};
 use super::embedded::ClusterError;
 use super::layout;
 
@@ -49,7 +49,8 @@ pub(crate) const RETENTION_KEY: &str = "retention.bytes";
 /// acknowledges them.
 pub const FLUSH_KEY: &str = "flush.messages";
 /// The Log4j configuration. Once a node has started, it prints its listening address on standard
-/// output, as ackmark's nodes do. All other messages go to standard error.
+/// output, as ackmark's nodes do. Before that, a broker prints `ackmark.joining` there when it has
+/// loaded its logs and is about to ask for unfencing. All other messages go to standard error.
 const LOGGING: &str = r#"status = error
 appender.ready.type = Console
 appender.ready.name = ready
@@ -60,6 +61,15 @@ appender.ready.filter.started.type = RegexFilter
 appender.ready.filter.started.regex = .*Kafka Server started.*
 appender.ready.filter.started.onMatch = ACCEPT
 appender.ready.filter.started.onMismatch = DENY
+appender.joining.type = Console
+appender.joining.name = joining
+appender.joining.target = SYSTEM_OUT
+appender.joining.layout.type = PatternLayout
+appender.joining.layout.pattern = ${sys:ackmark.joining}%n
+appender.joining.filter.loaded.type = RegexFilter
+appender.joining.filter.loaded.regex = .*Finished waiting for the initial broker metadata update.*
+appender.joining.filter.loaded.onMatch = ACCEPT
+appender.joining.filter.loaded.onMismatch = DENY
 appender.words.type = Console
 appender.words.name = words
 appender.words.target = SYSTEM_ERR
@@ -70,6 +80,12 @@ rootLogger.appenderRef.words.ref = words
 logger.server.name = kafka.server.KafkaRaftServer
 logger.server.level = INFO
 logger.server.appenderRef.ready.ref = ready
+logger.broker.name = kafka.server.BrokerServer
+logger.broker.level = INFO
+logger.broker.additivity = false
+logger.broker.appenderRef.joining.ref = joining
+logger.broker.appenderRef.words.ref = words
+logger.broker.appenderRef.words.level = WARN
 "#;
 
 /// A folder with the jars of Kafka and of its dependencies.
@@ -312,6 +328,7 @@ impl Nodes<'_> {
             format!("-Xmx{}m", heap_bytes >> 20).into(),
             logging,
             format!("-Dackmark.listen={listen}").into(),
+            format!("-Dackmark.joining={JOINING}").into(),
             "-cp".into(),
             self.jars.class_path().into(),
             "kafka.Kafka".into(),

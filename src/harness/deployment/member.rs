@@ -39,7 +39,7 @@ pub struct Member {
 #[derive(Debug)]
 enum State {
     Running(Child),
-    /// Paused by SIGSTOP.
+    /// Paused by SIGSTOP, or still starting and about to be paused.
     Paused(Child),
     /// The node was asked to stop or made to fail, and may have exited.
     Stopping(Child),
@@ -300,6 +300,20 @@ impl Member {
             self.state = State::Running(spawn(&self.launch, &self.cpus)?);
         }
         Ok(at)
+    }
+
+    /// Restarts a Kafka broker that is down, and pauses it just before it would be unfenced. It
+    /// counts as paused from now until [`Member::resume`].
+    pub(crate) fn restart_held(&mut self) -> Result<(), ChildError> {
+        self.restart()?;
+        self.change(|state| match state {
+            State::Running(child) => {
+                child.pause_before_joining();
+                State::Paused(child)
+            }
+            other => other,
+        });
+        Ok(())
     }
 }
 

@@ -29,6 +29,8 @@ pub struct Step {
 pub enum Act {
     /// Starts the fault.
     Inject,
+    /// Launches the node that the fault has ended, and holds it back until the recovery.
+    StartAhead,
     /// Ends the fault.
     Recover,
 }
@@ -112,10 +114,9 @@ fn in_order(steps: &mut [Step]) {
     steps.sort_by_key(|step| (step.at, step.act == Act::Inject));
 }
 
-/// Reschedules an `injection` that is not possible yet to the time `at`, which must be before the
-/// end of the load.
-pub fn again(steps: &mut VecDeque<Step>, injection: Step, at: Duration) {
-    steps.push_back(Step { at, ..injection });
+/// Schedules `step` for the time `at`. An injection must come before the end of the load.
+pub fn again(steps: &mut VecDeque<Step>, step: Step, at: Duration) {
+    steps.push_back(Step { at, ..step });
     in_order(steps.make_contiguous());
 }
 

@@ -31,6 +31,7 @@ pub use self::end::Ending;
 #[cfg(feature = "internals")]
 pub use self::ports::free_addresses;
 pub(crate) use self::ports::{release_port, reserve_addresses};
+pub(super) use self::stdout::JOINING;
 
 /// How long a node may take to start listening. It allows for a broker that has to recover a long
 /// log.
@@ -308,8 +309,16 @@ impl Child {
         self.signal(libc::SIGSTOP);
     }
 
+    /// Suspends a local Kafka broker once it has started and is about to be unfenced, unless
+    /// [`Child::resume`] comes first.
+    pub(super) fn pause_before_joining(&self) {
+        assert!(self.is_here(), "Kafka's brokers run on this host");
+        self.stdout.pause_on_joining(Some(self.pid()));
+    }
+
     /// Resumes the process (SIGCONT).
     pub fn resume(&mut self) {
+        self.stdout.pause_on_joining(None);
         self.signal(libc::SIGCONT);
     }
 
@@ -343,6 +352,7 @@ impl Child {
     /// Kills the child with SIGKILL and waits for its exit. Data in the process's own memory is
     /// lost, but data in the page cache survives.
     pub fn kill(&mut self) {
+        self.stdout.pause_on_joining(None);
         self.was_killed |= matches!(self.process.try_wait(), Ok(None));
         if self.launch.kept.is_some() {
             // Kill the remote node first. Its supervisor then exits, which ends the `ssh` process.

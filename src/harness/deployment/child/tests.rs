@@ -35,6 +35,30 @@ fn a_child_announces_itself_and_stops_when_asked() {
 }
 
 #[test]
+fn a_held_child_is_paused_before_it_joins_unless_it_was_resumed_first() {
+    for is_resumed_first in [false, true] {
+        let folder = tempfile::tempdir().expect("a temporary folder");
+        let text = format!(r#"read go; echo {JOINING}; read go; echo "$go"; read go"#);
+        let mut child = script(folder.path(), &text);
+        child.pause_before_joining();
+        if is_resumed_first {
+            child.resume();
+        }
+        child.line.say("start").expect("the shell reads its input");
+        if !is_resumed_first {
+            let (stat, deadline) =
+                (format!("/proc/{}/stat", child.pid()), Instant::now() + TIMEOUT);
+            while !fs::read_to_string(&stat).expect("it runs").contains(") T ") {
+                assert!(Instant::now() < deadline, "it was never paused");
+                thread::sleep(POLL);
+            }
+            child.resume();
+        }
+        child.order("joined", TIMEOUT).expect("it runs on, and its first line is not passed on");
+    }
+}
+
+#[test]
 fn a_child_that_ends_is_reported_with_its_own_words() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut child = script(folder.path(), "echo 'no such disk' >&2; exit 3");

@@ -24,7 +24,7 @@ use crate::analysis::results::schema;
 use crate::config::workload::{Group, Workload};
 use crate::harness::deployment::embedded::{Cluster, ClusterError};
 use crate::harness::deployment::member::Member;
-use crate::kafka::types::{MonotonicTime, PartitionId, UncleanRecovery};
+use crate::kafka::types::{MonotonicTime, PartitionId, SystemKind, UncleanRecovery};
 use crate::kafka::wire::{ElectLeadersRequest, ElectLeadersTopic, Request, Response, millis};
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::cluster_view::PartitionDescription;
@@ -42,6 +42,7 @@ use crate::runtime::measure::{clock, threads};
 use self::injector::Injector;
 use super::load::group_run::GroupRun;
 use super::load::member_hosts::LaunchPaths;
+use super::load::slices::Method;
 use super::observe::leader_watch;
 use super::progress::Progress;
 use super::run::RunError;
@@ -93,7 +94,7 @@ pub(crate) fn drive(
     cluster: &mut Cluster,
     (spec, controls): (&CellSpec, &Controls),
     (workload, group): (&Workload, Option<Group>),
-    fault_jitter: Duration,
+    method: Method,
     executable: &Path,
     stop: &AtomicBool,
     progress: &Progress,
@@ -105,7 +106,8 @@ pub(crate) fn drive(
     let mut group_run =
         group_run.map(|(experiment, group)| GroupRun::new(experiment, group, spec, paths));
     let mut injector = Injector::new(workload, spec, progress);
-    injector.add_jitter(fault_jitter);
+    injector.add_jitter(method.fault_jitter);
+    injector.starts_ahead = method.follows_long_outage && cluster.system() == SystemKind::Kafka;
     let controllers: Vec<SocketAddr> =
         cluster.controllers().iter().filter_map(Member::address).collect();
     let is_over = AtomicBool::new(false);

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::assignment::assignment;
-use super::long_outage::{LongOutage, place_leaders, start_ahead};
+use super::long_outage::{LongOutage, place_leaders};
 use super::subscribers::Subscribers;
 use super::{BlockRun, Run};
 use crate::config::workload::{ConsumerThread, Group, Load, Partitioner};
@@ -178,16 +178,13 @@ impl BlockRun<'_, '_> {
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
         {
-            let adjusted =
-                if method.follows_long_outage { start_ahead(cluster, workload)? } else { None };
-            let experiment = (adjusted.as_ref().unwrap_or(workload), group);
             let Run { deployment, stop, progress, slices, .. } = &mut *self.run;
             if let Deployment::Managed { launch, .. } = deployment {
                 let (bootstrap, controls, executable) =
                     (cluster.bootstrap(), &controls, &launch.executable);
                 let mut drive = |stop: &AtomicBool| {
-                    let (load, jitter) = ((spec, controls), method.fault_jitter);
-                    inject::drive(cluster, load, experiment, jitter, executable, stop, progress)
+                    let (load, experiment) = ((spec, controls), (workload, group));
+                    inject::drive(cluster, load, experiment, method, executable, stop, progress)
                 };
                 let Some(slices) = slices.as_mut().filter(|_| method.follows_long_outage) else {
                     return drive(stop);

@@ -65,9 +65,4 @@ impl Incident {
     pub(crate) fn clause(self, count: u32) -> String {
         format!("{} {}", self.subject(count), self.verb(count))
     }
-
-    /// Returns whether a broker's process ends and starts again.
-    pub(crate) fn restarts_broker(self) -> bool {
-        matches!(self, Incident::Restart | Incident::Crash)
-    }
 }

@@ -87,7 +87,8 @@ fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
     let details = LongOutageDetails {
         detection_ns: leaves_isr.then(|| ns(detection_s)),
         smallest_isr: Some((plan.replication_factor - absent) as usize),
-        downtime_ns: plan.incident.restarts_broker().then(|| ns(outage_s)),
+        downtime_ns: matches!(plan.incident, Incident::Restart | Incident::Crash)
+            .then(|| ns(outage_s)),
         incomplete_after_return_ns: ns(catch_up_s),
         late_after_return_ns: ns(catch_up_s),
         rejoin_waits_ns: (is_ours && leaves_isr).then_some((26_200_000, 52_600_000)),

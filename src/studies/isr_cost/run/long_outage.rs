@@ -38,8 +38,6 @@ use crate::studies::survey::preview;
 /// The seconds that one run needs to start and stop its cluster, and to delete its logs.
 const OVERHEAD_S: f64 = 4.0;
 const KAFKA_OVERHEAD_S: f64 = 35.0;
-/// The seconds for the trial restart that times the start of a Kafka broker.
-const KAFKA_RESTART_S: f64 = 25.0;
 /// The seconds after the followers' return that a run needs besides the catching up itself: to see
 /// that the cluster has settled, or that the followers are too slow.
 const OBSERVING_S: f64 = 10.0;
@@ -130,11 +128,7 @@ impl LongWork {
         let scale = replicas / f64::from(REPLICAS);
         let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
         work.bytes_per_s = scale * load.bytes / cost::load_s(&workload);
-        let overhead_s = match is_kafka {
-            true if work.plan.incident.restarts_broker() => KAFKA_OVERHEAD_S + KAFKA_RESTART_S,
-            true => KAFKA_OVERHEAD_S,
-            false => OVERHEAD_S,
-        };
+        let overhead_s = if is_kafka { KAFKA_OVERHEAD_S } else { OVERHEAD_S };
         work.until_return = Cost {
             seconds: load_s + overhead_s,
             bytes: load_s * work.bytes_per_s + scale * cost::fixed_bytes(&workload),

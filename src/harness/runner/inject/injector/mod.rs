@@ -33,6 +33,9 @@ use links::held;
 /// How long a fault waits for a node to have its target role, since an election may be under way.
 const ROLE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The time from a signal until the next process is launched ahead of the recovery. By then, a
+/// clean shutdown has handed over its partitions, so the launch does not compete with that for CPUs.
+const START_AHEAD_DELAY: Duration = Duration::from_secs(2);
 
 /// Injects and reverts the faults of one cell.
 pub(crate) struct Injector<'a> {
@@ -52,6 +55,9 @@ pub(crate) struct Injector<'a> {
     losses: Vec<(MonotonicTime, BrokerId)>,
     happenings: Vec<Happening>,
     pub(crate) rebuilds: Rebuilds,
+    /// Whether a stopped or killed node is launched during its outage and held back until the end.
+    /// A JVM takes many seconds to start, which would otherwise lengthen the outage.
+    pub(crate) starts_ahead: bool,
 }
 
 struct ActiveFault {
@@ -59,6 +65,14 @@ struct ActiveFault {
     occurrence: u64,
     hit: Affected,
     event: usize,
+    /// Whether the node's next process was launched ahead of the recovery.
+    is_held: bool,
+}
+
+impl ActiveFault {
+    fn is_of(&self, step: &Step) -> bool {
+        (self.fault, self.occurrence) == (step.fault, step.occurrence)
+    }
 }
 
 /// The node or links that a fault affects.
@@ -124,6 +138,7 @@ impl<'a> Injector<'a> {
             losses: Vec::new(),
             happenings: Vec::new(),
             rebuilds: Rebuilds::default(),
+            starts_ahead: false,
         }
     }
 
@@ -158,10 +173,11 @@ impl<'a> Injector<'a> {
         cluster: &mut Cluster,
         zero: MonotonicTime,
     ) -> Result<(), ClusterError> {
-        match self.steps.pop_front() {
-            Some(step) if step.act == Act::Inject => self.inject(cluster, step, zero),
-            Some(step) => self.recover(cluster, &step),
-            None => Ok(()),
+        let Some(step) = self.steps.pop_front() else { return Ok(()) };
+        match step.act {
+            Act::Inject => self.inject(cluster, step, zero),
+            Act::StartAhead => self.start_ahead(cluster, &step),
+            Act::Recover => self.recover(cluster, &step),
         }
     }
 
@@ -220,7 +236,12 @@ impl<'a> Injector<'a> {
                     Affected::Node(_) | Affected::Links(_) => None,
                 };
                 self.losses.extend(lost.map(|id| (at, id)));
-                self.open.push(ActiveFault { fault, occurrence, hit, event: self.events.len() });
+                if self.starts_ahead && matches!(kind, FaultKind::Stop | FaultKind::Kill) {
+                    let launch = Step { act: Act::StartAhead, ..step };
+                    plan::again(&mut self.steps, launch, now(at) + START_AHEAD_DELAY);
+                }
+                let event = self.events.len();
+                self.open.push(ActiveFault { fault, occurrence, hit, event, is_held: false });
                 self.progress.event(&what);
                 self.events.push(Event { at, until: None, lost, kind: kind.name(), what });
                 let kind = format!("{} {target}", kind.name());
@@ -352,11 +373,25 @@ impl<'a> Injector<'a> {
         }
     }
 
+    /// Launches the next process of a node, unless its outage is already over.
+    fn start_ahead(&mut self, cluster: &mut Cluster, step: &Step) -> Result<(), ClusterError> {
+        if let Some(open) = self.open.iter_mut().find(|open| open.is_of(step))
+            && let Affected::Node(id) = open.hit
+            && let Some(member) = cluster.member_mut(id)
+        {
+            if let Some(words) = member.stopped(Instant::now() + STOP_TIMEOUT) {
+                let event = &mut self.events[open.event];
+                event.what = format!("{}; {words}", event.what);
+            }
+            member.restart_held()?;
+            open.is_held = true;
+        }
+        Ok(())
+    }
+
     fn recover(&mut self, cluster: &mut Cluster, step: &Step) -> Result<(), ClusterError> {
-        let is_it =
-            |open: &ActiveFault| (open.fault, open.occurrence) == (step.fault, step.occurrence);
-        let Some(at) = self.open.iter().position(is_it) else { return Ok(()) };
-        let ActiveFault { hit, event, .. } = self.open.swap_remove(at);
+        let Some(at) = self.open.iter().position(|open| open.is_of(step)) else { return Ok(()) };
+        let ActiveFault { hit, event, is_held, .. } = self.open.swap_remove(at);
         let kind = self.faults[step.fault].kind;
         let failed = match (self.configured_setting(kind), &hit) {
             (Some(setting), _) => Some(setting.apply_at_any(addresses(cluster)).err()),
@@ -390,6 +425,7 @@ impl<'a> Injector<'a> {
                 let Some(member) = cluster.member_mut(id) else { return Ok(()) };
                 let (until, words) = match restored {
                     Some(restored) => restored,
+                    None if is_held => (member.resume(), None),
                     None => recover_node(member, kind)?,
                 };
                 event.until = Some(until);

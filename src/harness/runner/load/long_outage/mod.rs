@@ -6,7 +6,6 @@
 
 mod course;
 mod light_clients;
-mod restart;
 
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -17,7 +16,6 @@ use std::time::{Duration, Instant};
 
 use self::course::{Course, Ending, Sample};
 use self::light_clients::LightClient;
-pub(super) use self::restart::start_ahead;
 use crate::config::workload::{Fault, FaultKind, Role, Target, Workload};
 use crate::harness::runner::inject::LoadOutcome;
 use crate::harness::runner::run::RunError;
