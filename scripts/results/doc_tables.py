@@ -69,10 +69,8 @@ EVENTS = "isr-events"
 HEADLINE = "survey-headline"
 # The summary of `isr-cost` without its picture.
 ISR_SUMMARY = "isr-cost-summary"
-# The answer and the table with which that summary begins.
-ISR_FINDING = "isr-cost-finding"
 MAXIMUM = "brokers-maximum"
-MEASURED = [EVENTS, HEADLINE, ISR_SUMMARY, ISR_FINDING, MAXIMUM]
+MEASURED = [EVENTS, HEADLINE, ISR_SUMMARY, MAXIMUM]
 MEASURED += [*TABLES, *COMPARISONS, *BENCHMARKS, *PICTURES]
 # The guides quote these golden files, so their wording is the program's.
 SCREENS = ["ackmark-iops", "capacity"]
@@ -147,15 +145,12 @@ def benchmark(name: str, results: Path) -> str | None:
 def screen(folder: Path, paragraphs: int | None = None) -> str:
     """What a command printed, or its first paragraphs."""
     body = (folder / OUTPUT).read_text().split("\n", 2)[2].strip("\n")
-    if paragraphs:
-        # A summary that is at its limit of lines has no empty line below its table.
-        body = re.sub(r"\n+Scaling ", "\n\nScaling ", body)
     text = "\n\n".join(body.split("\n\n")[:paragraphs])
     return f"```text\n{text}\n```\n"
 
 
-def printed(folder: Path, paragraphs: int | None = None) -> str:
-    return f"{screen(folder, paragraphs)}\n{origin((folder / OUTPUT).read_text())}.\n"
+def printed(folder: Path) -> str:
+    return f"{screen(folder)}\n{origin((folder / OUTPUT).read_text())}.\n"
 
 
 def verbatim(folder: Path) -> str:
@@ -175,9 +170,9 @@ def render(name: str, results: Path) -> str | None:
     if name == HEADLINE:
         folder = results / plan.SURVEY
         return screen(folder, 1) if folder.exists() else None
-    if name in (ISR_SUMMARY, ISR_FINDING):
+    if name == ISR_SUMMARY:
         folder = results / plan.ISR_COST
-        return printed(folder, 2 if name == ISR_FINDING else None) if folder.exists() else None
+        return printed(folder) if folder.exists() else None
     if name == MAXIMUM:
         file = results / "experiments/stream" / OUTPUT
         return conclusions.brokers_maximum(file.read_text()) if file.exists() else None
