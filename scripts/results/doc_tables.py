@@ -24,9 +24,7 @@ PAGES = [
     ROOT / "docs/findings/fsync.md",
     ROOT / "docs/findings/performance.md",
     ROOT / "docs/findings/vs-kafka.md",
-    ROOT / "docs/guides/find-a-capacity.md",
     ROOT / "docs/guides/measure-a-drive.md",
-    ROOT / "docs/guides/min-isr-cost.md",
 ]
 # The table `null` on the page about fsync is the calibration's.
 BLOCK = re.compile(r"(?ms)^<!-- (?!null |end )([\w-]+) -->\n(.*?)^<!-- end -->$")
@@ -67,13 +65,11 @@ PICTURES = {
 }
 EVENTS = "isr-events"
 HEADLINE = "survey-headline"
-# The summary of `isr-cost` without its picture.
-ISR_SUMMARY = "isr-cost-summary"
 MAXIMUM = "brokers-maximum"
-MEASURED = [EVENTS, HEADLINE, ISR_SUMMARY, MAXIMUM]
+MEASURED = [EVENTS, HEADLINE, MAXIMUM]
 MEASURED += [*TABLES, *COMPARISONS, *BENCHMARKS, *PICTURES]
 # The guides quote these golden files, so their wording is the program's.
-SCREENS = ["ackmark-iops", "capacity"]
+SCREENS = ["ackmark-iops"]
 NAMES = [*MEASURED, *SCREENS]
 
 
@@ -149,12 +145,8 @@ def screen(folder: Path, paragraphs: int | None = None) -> str:
     return f"```text\n{text}\n```\n"
 
 
-def printed(folder: Path) -> str:
-    return f"{screen(folder)}\n{origin((folder / OUTPUT).read_text())}.\n"
-
-
 def verbatim(folder: Path) -> str:
-    text = printed(folder)
+    text = f"{screen(folder)}\n{origin((folder / OUTPUT).read_text())}.\n"
     picture = f"{folder.name}.png"
     if (folder / picture).exists():
         link = PUBLISHED.relative_to(ROOT) / "experiments" / folder.name / picture
@@ -170,9 +162,6 @@ def render(name: str, results: Path) -> str | None:
     if name == HEADLINE:
         folder = results / plan.SURVEY
         return screen(folder, 1) if folder.exists() else None
-    if name == ISR_SUMMARY:
-        folder = results / plan.ISR_COST
-        return printed(folder) if folder.exists() else None
     if name == MAXIMUM:
         file = results / "experiments/stream" / OUTPUT
         return conclusions.brokers_maximum(file.read_text()) if file.exists() else None

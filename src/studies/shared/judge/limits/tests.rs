@@ -244,22 +244,39 @@ fn the_manual_lists_every_row() {
     const HEAD: &str = "|---|---|---|---|---|---|\n";
     let mut all: Vec<_> = rows().chain([&UNKNOWN]).collect();
     all.sort_by_key(|row| (row.explains.is_some(), row.grade));
-    let line = |row: &Limit| {
+    let columns = |row: &Limit| {
+        let grade = row.explains.map_or(format!("{:?}", row.grade), |_| "Instead".to_owned());
+        format!("{grade} | {:?} | {}", row.place, row.shown_by.words)
+    };
+    let exclusions = |row: &Limit| -> Vec<&'static str> {
+        row.ruled_out_by.iter().map(|fact| fact.words).collect()
+    };
+    // Neighbouring rows that differ only in their names share a line.
+    let groups: Vec<&[&Limit]> = all
+        .chunk_by(|one, next| columns(one) == columns(next) && exclusions(one) == exclusions(next))
+        .collect();
+    // A fact that is a line's evidence is cited by the number of that line.
+    let cite = |words: &'static str| {
+        let found = groups.iter().position(|group| group[0].shown_by.words == words);
+        found.map_or_else(|| words.to_owned(), |index| (index + 1).to_string())
+    };
+    let name = |row: &Limit| {
         let decision = Decision::of(&blank_record(), &(row.example)());
+        format!("`{}`{}", row.name, if decision.excuse.is_some() { " †" } else { "" })
+    };
+    let line = |index: usize| {
+        let group = groups[index];
         format!(
-            "| `{}`{} | {} | {:?} | {} | {} | {} |\n",
-            row.name,
-            if decision.excuse.is_some() { " †" } else { "" },
-            row.explains.map_or(format!("{:?}", row.grade), |_| "Instead".to_owned()),
-            row.place,
-            row.shown_by.words,
-            row.ruled_out_by.iter().map(|fact| fact.words).collect::<Vec<_>>().join("; "),
-            decision.remedy.unwrap_or_default(),
+            "| {} | {} | {} | {} |\n",
+            index + 1,
+            group.iter().copied().map(name).collect::<Vec<_>>().join(", "),
+            columns(group[0]),
+            exclusions(group[0]).into_iter().map(cite).collect::<Vec<_>>().join("; "),
         )
     };
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/limits.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (introduction, _) = page.split_once(HEAD).unwrap();
-    let table: String = all.into_iter().map(line).collect();
+    let table: String = (0..groups.len()).map(line).collect();
     expect_test::expect_file![path].assert_eq(&format!("{introduction}{HEAD}{table}"));
 }
