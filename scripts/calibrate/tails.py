@@ -15,13 +15,14 @@ PAUSE_SHARE_MIN, PAUSE_SHARE_MAX = 0.8, 2
 
 
 def shown_p99(screen: str, mode: str) -> str:
-    """The entry for acks=all in the first table, whose columns are aligned on the right."""
-    heading = re.search(r"^ +p50\b.*?(?: p99|$)", screen, re.MULTILINE)
-    if heading and heading[0].endswith("p99"):
-        for line in screen[heading.end() :].partition("acks=1")[0].splitlines():
-            if f"  {mode}  " in line:
-                width = len(heading[0])
-                return line.ljust(width)[:width].rpartition("  ")[2]
+    """The entry for acks=all in the first table, which has a column for each durability mode."""
+    rows = [re.split(r" {2,}", line.strip()) for line in screen.splitlines()]
+    modes = next((row for row in rows if mode in row), [])
+    tails = next((row for row in rows if any(entry.startswith("p99 at") for entry in row)), [])
+    if modes and tails:
+        entry = tails[modes.index(mode) - len(modes)]
+        if entry != "-":
+            return entry
     raise NotMeasuredError(f"the screen has no p99 for {mode}; raise --budget")
 
 

@@ -63,7 +63,7 @@ def layout_failures(run: Path) -> Iterator[str]:
     if device == "unknown":
         yield "no device found"
         return
-    if device["driver"] != "nvme" or "not an NVMe" in log:
+    if device["driver"] != "nvme" or any("not an NVMe" in text for text in result["warnings"]):
         yield "not recognised as NVMe"
     if device["logical_block_bytes"] != (4096 if run.name == "4k" else 512):
         yield f"blocks of {device['logical_block_bytes']} bytes"

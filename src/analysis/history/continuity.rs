@@ -174,13 +174,8 @@ impl Entry {
         self.load(cell).sent.is_burst
     }
 
-    /// Returns the CPU steal during `cell`, or the mean of all cells if that is higher. A busy host
-    /// also slows the cells from which it steals little, through shared cores and caches.
     pub(super) fn steal_percent(&self, cell: &str) -> Option<f64> {
-        let index = self.cells.iter().position(|own| own.name == cell)?;
-        let own = (*self.steal_percents.get(index)?)?;
-        let known = || self.steal_percents.iter().flatten();
-        Some(own.max(known().sum::<f64>() / known().count() as f64))
+        *self.steal_percents.get(self.cells.iter().position(|own| own.name == cell)?)?
     }
 
     /// Describes the machine and, if the cluster is external, the cluster.

@@ -22,9 +22,9 @@ const METRICS_MIN: usize = 100;
 /// The prior's degrees of freedom in a history of one run. The history outweighs the prior from
 /// its tenth run on.
 const PRIOR_FREEDOM: f64 = 90.0;
-/// The lowest noise floor in a history of one run. That run may have been fast by chance, and would
-/// then fail every later one. With this floor, a doubled median still fails.
-const SINGLE_RUN_FLOOR: f64 = 0.11;
+/// The lowest standard deviation of the prior in a history of one run. That run may have been fast
+/// by chance, and would then fail every later one. This value fails a median from about 1.8 times.
+const SINGLE_RUN_DEVIATION: f64 = 0.11;
 
 /// The kinds of metric that differ in how much they vary between runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +69,8 @@ impl Variance {
     /// Pools this observed variance with the prior for a metric of `kind`, whose repeats typically
     /// give a run the standard error `error`.
     pub(super) fn with_prior(self, kind: MetricKind, error: f64) -> Variance {
-        let lowest = if self.freedom > 0.0 { 0.0 } else { SINGLE_RUN_FLOOR };
-        let prior = kind.noise_floor().max(lowest).powi(2) + error.powi(2);
+        let lowest = if self.freedom > 0.0 { 0.0 } else { SINGLE_RUN_DEVIATION };
+        let prior = (kind.noise_floor().powi(2) + error.powi(2)).max(lowest.powi(2));
         let freedom = self.freedom + self.prior_freedom();
         let value = (self.freedom * self.value + self.prior_freedom() * prior) / freedom;
         Variance { value, freedom }

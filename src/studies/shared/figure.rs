@@ -14,7 +14,8 @@ const CLEAR_DIFFERENCE_FACTOR: f64 = 1.25;
 pub(crate) struct Figure {
     #[serde(flatten)]
     pub(crate) estimate: Estimate,
-    /// Whether the top of `range` is more than three times its bottom.
+    /// Whether the top of `range` is more than three times its bottom, or 1.5 times for a maximum
+    /// throughput.
     #[cfg_attr(test, schemars(default))]
     pub(crate) too_noisy: bool,
     /// Whether the cell did not run as its label says.

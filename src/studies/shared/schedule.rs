@@ -14,7 +14,7 @@ use super::workloads::Part;
 pub(crate) const LARGE_BUDGET: Duration = Duration::from_secs(600);
 /// The smallest budget at which a survey also measures the maxima of tuned brokers and of keyed
 /// records.
-pub(crate) const MAXIMA_BUDGET: Duration = Duration::from_secs(180);
+pub(crate) const MAXIMA_BUDGET: Duration = Duration::from_secs(240);
 /// The weight of the step `throughput` beside the further maxima, with which its shorter runs are
 /// repeated as often as theirs.
 const REPEATED_THROUGHPUT_WEIGHT: f64 = 54.0;

@@ -31,7 +31,7 @@ use crate::studies::shared::estimate::Estimate;
 use crate::studies::shared::findings::latency::Load;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::plan::{Host, Plan, Sizes};
-use crate::studies::shared::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
+use crate::studies::shared::schedule::{Cost, LARGE_BUDGET, MAXIMA_BUDGET, Schedule, Step};
 use crate::studies::shared::slices::kept;
 use crate::studies::shared::stored::{Method, Record, Survey};
 use crate::studies::shared::workloads::{MODES, PRESET_SLICES, Part, Site};
@@ -237,10 +237,7 @@ fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
 
 /// Runs a schedule to its end, and returns the number of repeats of each step and their total cost.
 fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>, Cost) {
-    // The weights of the further maxima assume their real costs, which these tests do not give.
-    let mut steps = Step::within(BUDGET);
-    steps.retain(|step| !step.is_further_maximum());
-    let mut schedule = Schedule::new(&steps, false, allowed, &cost);
+    let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, &cost);
     let (mut spent, mut counts) = (Cost::default(), BTreeMap::<Step, u32>::new());
     while let Some((_, step)) =
         schedule.next(Duration::from_secs_f64(allowed.seconds - spent.seconds))
@@ -255,8 +252,12 @@ fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>
 #[test]
 fn a_further_maximum_that_never_fits_is_missed_and_delays_nothing() {
     let cost = |step| Cost { seconds: if step == Step::Keyed { 500.0 } else { 1.0 }, bytes: 1.0 };
-    let mut schedule =
-        Schedule::new(&Step::within(BUDGET), false, Cost { seconds: 100.0, bytes: 1e9 }, cost);
+    let mut schedule = Schedule::new(
+        &Step::within(MAXIMA_BUDGET),
+        false,
+        Cost { seconds: 100.0, bytes: 1e9 },
+        cost,
+    );
     for left_s in (1..=100).rev() {
         let (_, step) = schedule.next(Duration::from_secs(left_s)).expect("a short step");
         schedule.record(step, cost(step));
@@ -276,7 +277,7 @@ fn scarce_bytes_go_to_the_maxima_in_the_order_of_their_importance() {
         (750.0, [3, 2, 1, 1]),
     ] {
         let allowed = Cost { seconds: 160.0, bytes };
-        let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, cost);
+        let mut schedule = Schedule::new(&Step::within(MAXIMA_BUDGET), false, allowed, cost);
         let mut ran = Vec::new();
         for left_s in (1..=80).rev().map(|units| 2 * units) {
             let (_, step) = schedule.next(Duration::from_secs(left_s)).expect("a light step");

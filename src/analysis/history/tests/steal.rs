@@ -63,15 +63,6 @@ fn only_a_rise_of_the_stolen_share_excuses_a_run() {
 }
 
 #[test]
-fn steal_in_other_cells_excuses_a_run_only_if_the_mean_has_risen() {
-    for (others, expected) in [([12.0, 1.0], Regression), ([12.0, 9.0], Inconclusive)] {
-        let mut runs = runs(&[&[QUIET; 5], &[REGRESSED]]);
-        runs[5].steal_percents.extend(others.map(Some));
-        assert_eq!(judged(&runs[..5], &runs[5]).figures[0].judged.decision, expected, "{others:?}");
-    }
-}
-
-#[test]
 fn a_slowdown_that_lasts_or_has_failed_is_not_excused() {
     assert_eq!(last(&[&[QUIET; 5], &[DISTURBED; 19]]).0, Inconclusive);
     let (decision, text) = last(&[&[QUIET; 5], &[DISTURBED; 20]]);

@@ -338,9 +338,9 @@ impl<'a> File<'a> {
         self.retains_segments(record, u64::MAX);
         self.saturates(record, modes, cap_per_s);
         self.fix("partitioner", "key-random");
-        self.set("batch_bytes", units::show_size(JAVA_BATCH_BYTES));
-        self.set("linger", units::show_duration(JAVA_LINGER));
-        self.set("in_flight_max", JAVA_IN_FLIGHT);
+        self.fix("batch_bytes", units::show_size(JAVA_BATCH_BYTES));
+        self.fix("linger", units::show_duration(JAVA_LINGER));
+        self.fix("in_flight_max", JAVA_IN_FLIGHT);
         self.set("connections", 4);
     }
 
