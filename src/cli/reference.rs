@@ -4,7 +4,7 @@ use clap::Command;
 
 /// The number of commands that must describe an option in the same words for the page to list it
 /// only once.
-const SHARING_COMMANDS_MIN: usize = 8;
+const SHARING_COMMANDS_MIN: usize = 2;
 /// The indentation of an option's description.
 const DESCRIPTION_INDENT: &str = "          ";
 const HELP: &str = "--help";
@@ -41,7 +41,7 @@ fn flag(piece: &str) -> Option<&str> {
     piece.split_whitespace().find(|word| is_option && word.starts_with("--"))
 }
 
-/// Returns the descriptions of the options that many commands share, without that of `--help`.
+/// Returns the descriptions of the options that several commands share, without that of `--help`.
 fn shared_options(helps: &[Help]) -> Vec<&str> {
     let pieces = || helps.iter().flat_map(|help| &help.pieces).map(|piece| piece.trim_end());
     let mut shared = Vec::new();
