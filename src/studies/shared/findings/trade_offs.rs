@@ -23,17 +23,19 @@ pub(crate) enum ThroughputCost {
     AtMost(f64),
     /// fsync was significantly faster.
     Nothing,
-    /// There were too few runs to estimate the noise.
+    /// No loss was found, but the maxima are too uncertain to exclude one.
     Undecided,
 }
 
 impl ThroughputCost {
-    /// Judges the `ratio` of fsync's maximum to the page cache's.
+    /// Judges the `ratio` of fsync's maximum to the page cache's. Uncertain maxima give no upper
+    /// bound, since whatever disturbed them may have hidden a loss.
     fn of(ratio: Estimate, is_rough: bool) -> ThroughputCost {
         match ratio.ratio_bounds() {
             (_, high) if high < 1.0 => {
                 ThroughputCost::Lost { fraction: 1.0 - ratio.value, is_rough }
             }
+            _ if is_rough => ThroughputCost::Undecided,
             (low, _) if low >= 1.0 => ThroughputCost::Nothing,
             (low, _) if ratio.range.is_some() => ThroughputCost::AtMost(1.0 - low),
             _ => ThroughputCost::Undecided,
@@ -123,6 +125,9 @@ mod tests {
         assert_eq!(cost(1.4, Some(1.2)), ThroughputCost::Nothing);
         assert_eq!(cost(0.75, None), ThroughputCost::Undecided);
         assert!(matches!(cost(0.4, None), ThroughputCost::Lost { .. }));
+        let uncertain = |value, factor| ThroughputCost::of(ratio(value, Some(factor)), true);
+        assert_eq!([uncertain(1.4, 1.5), uncertain(1.4, 1.2)], [ThroughputCost::Undecided; 2]);
+        assert_eq!(uncertain(0.5, 1.5), ThroughputCost::Lost { fraction: 0.5, is_rough: true });
     }
 
     #[test]
