@@ -49,7 +49,7 @@ pub(crate) const RETENTION_KEY: &str = "retention.bytes";
 /// acknowledges them.
 pub const FLUSH_KEY: &str = "flush.messages";
 /// The Log4j configuration. Once a node has started, it prints its listening address on standard
-/// output, as ackmark's nodes do. Before that, a broker prints `ackmark.joining` there when it has
+/// output, as ackmark's nodes do. Before that, a broker prints the line `JOINING` there when it has
 /// loaded its logs and is about to ask for unfencing. All other messages go to standard error.
 const LOGGING: &str = r#"status = error
 appender.ready.type = Console

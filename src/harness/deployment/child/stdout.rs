@@ -26,7 +26,7 @@ pub(super) struct Stdout {
     usage: Receiver<String>,
     last_request: Cell<u64>,
     /// The process to pause when it prints [`JOINING`]. The reading thread sends the signal itself,
-    /// because the broker joins within tens of milliseconds.
+    /// because the broker asks to be unfenced directly afterwards.
     to_pause: Arc<Mutex<Option<u32>>>,
 }
 
