@@ -41,6 +41,11 @@ fn flag(piece: &str) -> Option<&str> {
     piece.split_whitespace().find(|word| is_option && word.starts_with("--"))
 }
 
+/// Returns whether `piece` is an entry in a list of commands or of examples.
+fn is_list_entry(piece: &str) -> bool {
+    piece.strip_prefix("  ").is_some_and(|entry| entry.starts_with(char::is_lowercase))
+}
+
 /// Returns the descriptions of the options that several commands share, without that of `--help`.
 fn shared_options(helps: &[Help]) -> Vec<&str> {
     let pieces = || helps.iter().flat_map(|help| &help.pieces).map(|piece| piece.trim_end());
@@ -54,18 +59,25 @@ fn shared_options(helps: &[Help]) -> Vec<&str> {
     shared
 }
 
-/// Returns the page's section on one command. It leaves out `--help`, the `shared` options, and any
-/// heading, such as `Options:`, that has nothing else below it.
+/// Returns the page's section on one command. It leaves out `--help`, the `shared` options, the
+/// lists of commands and of examples, and any heading, such as `Options:`, that has nothing else
+/// below it.
 fn section(help: &Help, shared: &[&str]) -> String {
     let (mut own, mut shared_flags) = (String::new(), Vec::new());
     let mut pending_heading: Option<&str> = None;
     for (index, piece) in help.pieces.iter().enumerate() {
-        let precedes_option = help.pieces.get(index + 1).is_some_and(|next| flag(next).is_some());
+        let next = help.pieces.get(index + 1).map_or("", String::as_str);
+        if is_list_entry(piece) || is_list_entry(next) {
+            continue;
+        }
+        let precedes_option = flag(next).is_some();
         match flag(piece) {
             Some(HELP) => {}
             Some(flag) if shared.contains(&piece.trim_end()) => {
                 shared_flags.push(format!("`{flag}`"));
             }
+            // Unless it names a required option, the usage line only repeats the list of arguments.
+            _ if piece.starts_with("Usage: ") && !piece.contains("--") => {}
             _ if piece.starts_with(' ') => {
                 own.push_str(pending_heading.take().unwrap_or_default());
                 own.push_str(piece);
@@ -94,6 +106,14 @@ fn a_line_that_ends_in_a_colon_is_left_out_only_as_an_empty_heading() {
     let command = command.arg(clap::Arg::new("pairs").long("pairs"));
     let text = section(&helps("floor", &command)[0], &[]);
     assert!(text.contains("Options:\n      --pairs"), "{text}");
+}
+
+#[test]
+fn a_list_of_examples_is_left_out_but_the_notes_after_it_stay() {
+    let command = Command::new("floor").after_help("Examples:\n  ackmark floor\n\nIt needs fio.");
+    let text = section(&helps("floor", &command)[0], &[]);
+    assert!(!text.contains("Examples:") && !text.contains("ackmark floor"), "{text}");
+    assert!(text.contains("It needs fio."), "{text}");
 }
 
 #[test]
