@@ -4,16 +4,24 @@
 Every shape of load has acks=all and one consumer. Its sides are `fast`, the default preset, Kafka
 after its warm-up, and, in the synced modes, `fast` with the log layout that it did not choose. Kafka
 has no O_DIRECT, so it syncs with fsync where the brokers use direct-dsync.
-The sides run in turns, each once the disk is quiet. A ratio is the median over the rounds. It misses
-its target only if every round does, and a run fails if its consumer has not read every record by the end.
-Use a release build on an idle machine. ACKMARK, DATA and KAFKA set the defaults of those options.
-Exit status: 0 if no target is missed, 1 if one is, 2 for bad arguments, 3 if a run fails.
+The sides are interleaved, and each runs once the disk is quiet. A ratio is the median over the
+rounds. It misses its target only if every round does. If Kafka's warm-up reached its time limit,
+the ratio to Kafka may be too high, and so it is not judged unless it misses.
+A run fails if ackmark reports an error, or if its consumer has not read every record by the end.
+The table then gives the reason, and the ratios that need that side of that shape are not measured.
+Use a release build on an idle machine. ACKMARK, ACKMARK_OLD, DATA and KAFKA set the defaults of
+--ackmark, --earlier, --data and --kafka.
+Exit status: 0 if no target is missed and no run fails, 1 otherwise, 2 for bad arguments, 3 if
+nothing could be measured or the data directory cannot be used.
 """
 
 import argparse
 import json
 import os
+import re
+import shutil
 import statistics
+import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
@@ -24,11 +32,13 @@ from typing import NamedTuple
 
 import run_results
 import warm_memory
-from bench_request import execute, positive
+from bench_request import positive
 from rest import reports_free_pages, rest
 from rounds import MISSED, Rounds, Spread, add_calm_seconds, bounds_of
 
 FAST, DEFAULT, OTHER_LAYOUT, KAFKA, EARLIER = "fast", "default", "other layout", "Kafka", "earlier"
+BEST_OTHER = "best other"
+NOT_MEASURED, NOT_JUDGED = "not measured", "not judged"
 BEST_OTHER_MIN = 0.95
 KAFKA_RATIO_MIN = 3.0
 # The gain over an earlier build's `fast` that is expected from MANY_PARTITIONS on.
@@ -36,6 +46,18 @@ GAINS_MIN = {"fsync": 2.0, "direct-dsync": 1.5}
 MANY_PARTITIONS = 200
 # The page cache that a run may fill.
 WARM_BYTES = 6 << 30
+# A result has a warning with one of these phrases if Kafka's warm-up reached its time limit. They
+# are fixed in src/analysis/results/steady.rs.
+COLD_PHRASES = ("its p50 was still not level", "its JIT compiler was still busy")
+
+
+class RunFailed(Exception):
+    """A run gave no valid throughput. The argument is the reason."""
+
+
+class Rate(NamedTuple):
+    mb_per_s: float
+    is_cold_kafka: bool = False
 
 
 class Shape(NamedTuple):
@@ -66,6 +88,21 @@ SHAPES = (
 )
 
 
+def why_failed(done: subprocess.CompletedProcess[str], out: str) -> str:
+    """Returns the exit status of `ackmark run`, with its error or that of the result in `out`."""
+    reasons = re.findall(r"(?m)^(?:ackmark: |(?=data is wrong: ))(.*)", done.stderr)[-1:]
+    if not reasons and any(Path(out).glob("*/*/result.json")):
+        result = run_results.latest(out)
+        reasons = [part.get("status_reason") for part in (result, *result["cells"])]
+        reasons += [json.dumps(cell["errors"]) for cell in result["cells"] if cell["errors"]]
+    return ": ".join([f"exit status {done.returncode}", *filter(None, reasons)])
+
+
+def without_paths(text: str) -> str:
+    """Replaces each absolute path by PATH, because the table is published."""
+    return re.sub(r"(?<![\w.])/[^\s'\"`,:;)]+", "PATH", " ".join(text.split()))
+
+
 class Bench:
     """Runs the sides of one shape."""
 
@@ -73,6 +110,8 @@ class Bench:
         self.options, self.shape = options, shape
         # The log layout that `fast` chose, which is known after its first run.
         self.layout = ""
+        # The reason for each side that has failed.
+        self.failures: dict[str, str] = {}
 
     def sides(self) -> list[str]:
         is_synced = self.shape.mode in GAINS_MIN
@@ -115,52 +154,116 @@ class Bench:
             keys["cluster.log_layout"] = "segments" if self.layout == "journal" else "journal"
         return "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
 
-    def mb_per_s(self, side: str) -> float:
+    def mb_per_s(self, side: str) -> Rate:
         options = self.options
         rest(options.data)
         with tempfile.TemporaryDirectory() as out:
             workload = Path(out, "grid.toml")
             workload.write_text(self.workload(side))
-            program = options.earlier if side == EARLIER else options.ackmark
-            flags = ["--no-floors", "--data", options.data, "--out", out]
-            flags += ["--kafka", options.kafka] if side == KAFKA else []
-            execute(program, "run", workload, *flags)
-            (cell,) = run_results.latest(out)["cells"]
-        counts = cell["counts"]
-        if counts["consumed_records"] < counts["acknowledged_records"]:
-            sys.exit(f"{self.shape.name()}, {side}: the consumer did not read every record")
+            command = [options.earlier if side == EARLIER else options.ackmark, "run", workload]
+            command += ["--no-floors", "--data", options.data, "--out", out]
+            command += ["--kafka", options.kafka] if side == KAFKA else []
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+            if done.returncode != 0:
+                print(done.stderr, end="", file=sys.stderr, flush=True)
+                raise RunFailed(why_failed(done, out))
+            result = run_results.latest(out)
+        (cell,) = result["cells"]
+        read, sent = (cell["counts"][key] for key in ("consumed_records", "acknowledged_records"))
+        if read < sent:
+            raise RunFailed(f"the consumer read only {read:,} of {sent:,} records")
+        rate = float(cell["rate"]["achieved_value_bytes_per_s"]) / 1e6
+        if rate <= 0:
+            raise RunFailed("no record was acknowledged in the measured time")
         if side == FAST:
             self.layout = cell["storage"]["log_layout"]
-        rate = float(cell["rate"]["achieved_value_bytes_per_s"]) / 1e6
-        print(f"# {self.shape.name()}, {side}: {rate:.0f} MB/s", file=sys.stderr, flush=True)
+        is_cold = any(phrase in text for text in result["warnings"] for phrase in COLD_PHRASES)
+        return Rate(rate, is_cold)
+
+    def attempt(self, side: str) -> Rate | None:
+        """Runs a side, unless it or `fast` has failed, after which it could give no ratio."""
+        if side in self.failures or FAST in self.failures:
+            return None
+        try:
+            rate = self.mb_per_s(side)
+        except (RunFailed, OSError) as failure:
+            self.failures[side] = without_paths(str(failure))
+            print(f"# {self.shape.name()}, {side}: {failure}", file=sys.stderr, flush=True)
+            return None
+        progress = f"{rate.mb_per_s:.0f} MB/s{', not warmed up' * rate.is_cold_kafka}"
+        print(f"# {self.shape.name()}, {side}: {progress}", file=sys.stderr, flush=True)
         return rate
 
+    def measure(self, rounds: Rounds) -> dict[str, list[Rate]]:
+        """Returns the rounds of each side that completed all of them."""
+        sides = self.sides()
+        runs = [partial(self.attempt, side) for side in sides]
+        results = zip(sides, rounds.interleave(self.options.rounds, runs), strict=True)
+        return {side: list(filter(None, rates)) for side, rates in results if all(rates)}
 
-def ratios(shape: Shape, rates: dict[str, list[float]]) -> Iterator[tuple[str, Spread, float]]:
-    """Yields each reference of `fast`, with the ratio to it and the target."""
-    own = [side for side in (DEFAULT, OTHER_LAYOUT) if side in rates]
-    best = max(own, key=lambda side: statistics.median(rates[side]))
-    targets = {best: BEST_OTHER_MIN, KAFKA: KAFKA_RATIO_MIN, EARLIER: GAINS_MIN.get(shape.mode, 1)}
-    for side, target in targets.items():
-        if side in rates:
-            yield side, Spread.of_ratios(rates[FAST], rates[side]), target
+
+class Comparison(NamedTuple):
+    """The throughput of `fast` over that of a reference. Without a ratio, a run has failed."""
+
+    reference: str
+    target: float
+    ratio: Spread | None = None
+    cold_rounds: int = 0
+
+    def outcome(self) -> str:
+        if not self.ratio:
+            return NOT_MEASURED
+        outcome = self.ratio.outcome(bounds_of(self.target, at_least=True))
+        return NOT_JUDGED if self.cold_rounds and outcome != MISSED else outcome
+
+    def line(self) -> str:
+        value = self.ratio.text(bounds_of(self.target, at_least=True)) if self.ratio else "-"
+        line = f"  fast / {self.reference:14}{value:29} >= {self.target:<6}{self.outcome()}"
+        if self.ratio and self.cold_rounds:
+            line += f": Kafka had not warmed up in {self.cold_rounds} of {self.ratio.rounds} rounds"
+        return line
+
+
+def median_mb_per_s(rates: list[Rate]) -> float:
+    return statistics.median(rate.mb_per_s for rate in rates)
+
+
+def comparisons(bench: Bench, rates: dict[str, list[Rate]]) -> Iterator[Comparison]:
+    """Yields a comparison for each target. The best other setting is unknown if one has failed."""
+    for reference, candidates, target in (
+        (BEST_OTHER, (DEFAULT, OTHER_LAYOUT), BEST_OTHER_MIN),
+        (KAFKA, (KAFKA,), KAFKA_RATIO_MIN),
+        (EARLIER, (EARLIER,), GAINS_MIN.get(bench.shape.mode, 1)),
+    ):
+        sides = [side for side in candidates if side in bench.sides()]
+        if not sides:
+            continue
+        if not rates.keys() >= {FAST, *sides}:
+            yield Comparison(reference, target)
+            continue
+        best = max((rates[side] for side in sides), key=median_mb_per_s)
+        ours, theirs = ([rate.mb_per_s for rate in side] for side in (rates[FAST], best))
+        cold_rounds = sum(rate.is_cold_kafka for rate in best)
+        yield Comparison(reference, target, Spread.of_ratios(ours, theirs), cold_rounds)
 
 
 def measure(options: argparse.Namespace) -> Iterator[str]:
     """Prints the table, and yields the outcome of each target."""
+    if options.earlier:
+        version = subprocess.check_output([options.earlier, "--version"], text=True)
+        print(f"The earlier build is {version.strip()}.")
     rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
     for shape in (shape for shape in SHAPES if shape.name() in options.only):
         bench = Bench(options, shape)
-        sides = bench.sides()
-        runs = [partial(bench.mb_per_s, side) for side in sides]
-        rates = dict(zip(sides, rounds.interleave(options.rounds, runs), strict=True))
-        medians = ", ".join(f"{side} {statistics.median(rates[side]):.0f}" for side in sides)
-        print(f"{shape.name()} ({bench.layout}), MB/s: {medians}")
-        for side, ratio, target in ratios(shape, rates):
-            bounds = bounds_of(target, at_least=True)
-            outcome = ratio.outcome(bounds)
-            print(f"  fast / {side:14}{ratio.text(bounds):30}>= {target:<6}{outcome}", flush=True)
-            yield outcome
+        rates = bench.measure(rounds)
+        medians = {side: f"{median_mb_per_s(own):.0f}" for side, own in rates.items()}
+        listed = ", ".join(f"{side} {medians.get(side, '-')}" for side in bench.sides())
+        print(f"{shape.name()} ({bench.layout or 'layout unknown'}), MB/s: {listed}")
+        for side, reason in bench.failures.items():
+            print(f"  {side} failed: {reason}")
+        for comparison in comparisons(bench, rates):
+            print(comparison.line(), flush=True)
+            yield comparison.outcome()
     rounds.print_summary()
 
 
@@ -172,19 +275,28 @@ def main(arguments: Sequence[str]) -> int:
     add("--ackmark", default=os.environ.get("ACKMARK", "target/release/ackmark"))
     add("--data", default=os.environ.get("DATA", "."), help="directory for the logs")
     add("--kafka", default=os.environ.get("KAFKA"), help="Kafka's folder (default: no Kafka)")
-    add("--earlier", metavar="ACKMARK", help="a build of b564ec2e, to compare on many partitions")
+    add(
+        "--earlier",
+        default=os.environ.get("ACKMARK_OLD"),
+        metavar="ACKMARK",
+        help="a build of b564ec2e, to compare on many partitions (default: none)",
+    )
     add("--only", nargs="+", choices=names, default=names, metavar="SHAPE", help=", ".join(names))
     add("--rounds", type=positive, default=3)
     add("--seconds", type=positive, default=3, help="measured time of each run")
     add_calm_seconds(parser)
     options = parser.parse_args(arguments)
+    if options.earlier and not shutil.which(options.earlier):
+        parser.error(f"--earlier or ACKMARK_OLD: {options.earlier} must be an executable")
     try:
         with warm_memory.kept(WARM_BYTES) if reports_free_pages() else nullcontext():
             outcomes = list(measure(options))
-    except (SystemExit, OSError) as failure:
+    except (OSError, subprocess.CalledProcessError) as failure:
         print(failure, file=sys.stderr)
         return 3
-    return 1 if MISSED in outcomes else 0
+    if all(outcome == NOT_MEASURED for outcome in outcomes):
+        return 3
+    return 1 if MISSED in outcomes or NOT_MEASURED in outcomes else 0
 
 
 if __name__ == "__main__":
