@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 import conclusions
+import grid
 import plan
 import rows
 import targets
@@ -48,6 +49,7 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
 COMPARISONS = ["latency", "throughput"]
 # The output folders of each table of performance targets.
 BENCHMARKS = {
+    "grid": plan.GRID,
     "bare-replicas": (
         "experiments/stream experiments/memory-stream experiments/one-stream "
         "experiments/tail-stream"
@@ -65,8 +67,13 @@ PICTURES = {
 }
 EVENTS = "isr-events"
 HEADLINE = "survey-headline"
-MAXIMUM = "brokers-maximum"
-MEASURED = [EVENTS, HEADLINE, MAXIMUM]
+# The README's sentences, with the folder of the output from which each is generated.
+SENTENCES: dict[str, tuple[str, Callable[[str], str | None]]] = {
+    "brokers-maximum": ("experiments/stream", conclusions.brokers_maximum),
+    "fast-beside-bare-replicas": ("experiments/stream", conclusions.beside_bare_replicas),
+    "fast-beside-kafka": (plan.GRID, grid.beside_kafka),
+}
+MEASURED = [EVENTS, HEADLINE, *SENTENCES]
 MEASURED += [*TABLES, *COMPARISONS, *BENCHMARKS, *PICTURES]
 # The guides quote these golden files, so their wording is the program's.
 SCREENS = ["ackmark-iops"]
@@ -110,14 +117,14 @@ def origin(output: str) -> str:
 
 
 def benchmark_caption(outputs: dict[str, str]) -> str:
-    """Links each stored output, by its folder, and says where and on what host it was measured."""
-    captions = []
+    """Links the stored outputs, in one caption for all that share a commit and the host's state."""
+    links: dict[str, list[str]] = {}
     for folder, output in outputs.items():
         # The work of the shards is counted, and not timed.
         host = "" if folder == plan.SHARDS else f" {targets.host(output)}"
-        link = f"../../{PUBLISHED.relative_to(ROOT)}/{folder}/{OUTPUT}"
-        captions.append(f"Output of [{Path(folder).name}]({link}): {origin(output)}.{host}\n")
-    return "\n".join(captions)
+        link = f"[{Path(folder).name}](../../{PUBLISHED.relative_to(ROOT)}/{folder}/{OUTPUT})"
+        links.setdefault(f"{origin(output)}.{host}", []).append(link)
+    return "\n".join(f"Output of {', '.join(own)}: {where}\n" for where, own in links.items())
 
 
 def benchmark(name: str, results: Path) -> str | None:
@@ -131,6 +138,8 @@ def benchmark(name: str, results: Path) -> str | None:
     text = "".join(outputs.values())
     if name == "bare-replicas":
         body = conclusions.presets(text) + markdown(targets.by_preset(text))
+    elif name == "grid":
+        body = grid.answer(text) + markdown(grid.table(text)) + grid.footnote(text)
     elif name == "cpu-profile":
         body = markdown(targets.by_kind_of_work(text))
     else:
@@ -162,9 +171,10 @@ def render(name: str, results: Path) -> str | None:
     if name == HEADLINE:
         folder = results / plan.SURVEY
         return screen(folder, 1) if folder.exists() else None
-    if name == MAXIMUM:
-        file = results / "experiments/stream" / OUTPUT
-        return conclusions.brokers_maximum(file.read_text()) if file.exists() else None
+    if name in SENTENCES:
+        step, sentence = SENTENCES[name]
+        file = results / step / OUTPUT
+        return sentence(file.read_text()) if file.exists() else None
     if name == EVENTS:
         return events(results)
     if name in BENCHMARKS:

@@ -151,13 +151,14 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
         command += ["--quick"]
     elif options.quick:
         length = "--seconds=8" if is_storage else "--milliseconds=500"
-        command += ["--rounds=1", length, "--calm-seconds=0"]
+        command += plan.QUICK_GRID if step.name == plan.GRID else [length]
+        command += ["--rounds=1", "--calm-seconds=0"]
     with tempfile.TemporaryFile("w+") as printed, chdir(ROOT):
         status = call([*RUN_BENCHMARK, *command], environ | variables, printed)
         printed.seek(0)
         text = printed.read()
     print(text)
-    # Status 1 is a missed or undecided target, which is a result.
+    # Status 1 is a missed or undecided target, or a gap in the grid, which is a result.
     has_figures = figure_lines(text) if is_storage else text.strip()
     # The storage benchmark reports a failed run in a line with the name of its row.
     has_failed = is_storage and re.search(rf"(?m)^{step.command[1]} +- +not measured:", text)

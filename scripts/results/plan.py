@@ -19,6 +19,11 @@ CLIENTS = ("scripts/bench_clients.py", "--only")
 VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
 SHARDS = "experiments/shards"
+GRID = "experiments/grid"
+# Kafka starts and warms up in 36 runs of about 200 s, and the other 105 runs take about 10 s each.
+GRID_SECONDS = 36 * 200 + 105 * 10
+# A quick run has only one shape, because Kafka warms up for each.
+QUICK_GRID = ("--seconds=1", "--only=fsync-3-sticky-100B-16KiB")
 PROFILE = "experiments/profile-stream"
 # One partition at the same rate per partition, which leaves the CPUs mostly idle.
 ONE_PARTITION = ("memory", "--partitions=1", "--rate=17", "--variant=preset=fast")
@@ -149,7 +154,7 @@ def steps() -> list[Step]:
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 440, command=("scripts/bench_request.py",)),
         Step("experiments/clients", 390, command=(*CLIENTS, "peers", "crowd")),
-        # These eight do not fit into the ninety minutes of the others.
+        # These nine do not fit into the ninety minutes of the others.
         Step("experiments/stream", 1090, command=(*STREAM, "max", "p50"), only_when_named=True),
         Step(ISR_COST, ISR_COST_SECONDS + 5, only_when_named=True),
         Step("experiments/verdict-cost", 710, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
@@ -158,6 +163,7 @@ def steps() -> list[Step]:
         Step(PROFILE, 200, command=("scripts/profile_stream.py",), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
         Step(SHARDS, 420, command=("scripts/bench_shards.py",), only_when_named=True),
+        Step(GRID, GRID_SECONDS, command=("scripts/bench_grid.py",), only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)

@@ -27,6 +27,8 @@ class Figure(NamedTuple):
     spread: str | None = None
     target: str = "-"
     outcome: str = "-"
+    # The rest of the line after the outcome.
+    detail: str = ""
 
     def with_spread(self) -> str:
         return f"{self.value} ({self.spread})" if self.spread else self.value
@@ -44,7 +46,9 @@ def figures(output: str) -> list[Figure]:
             figure = Figure(heading, row["name"].strip(), row["value"], row["range"])
             if row["target"]:
                 outcome = [row["outcome"], *re.findall(r"[\d.]+ % stolen", row["detail"])]
-                figure = figure._replace(target=row["target"], outcome=", ".join(outcome))
+                figure = figure._replace(
+                    target=row["target"], outcome=", ".join(outcome), detail=row["detail"]
+                )
             found.append(figure)
         elif line.startswith(SLOWER):
             load, remark = heading.partition(",")[0], line.removeprefix(SLOWER)
@@ -61,7 +65,10 @@ def host(output: str) -> str:
     found = HOST.search(output)
     if not found:
         return "The host was not checked for stolen CPU time or pauses."
-    return found[0] if found[1] == "Calm host" else f"**{found[0]}**"
+    if found[1] != "Calm host":
+        return f"**{found[0]}**"
+    # The output has the counts of rounds. A remark after them limits what the check shows.
+    return "All rounds were calm." + re.sub(r".*Dropped rounds: \d+\.", "", found[0])
 
 
 def plain(output: str) -> Rows:

@@ -14,6 +14,7 @@ from unittest.mock import patch
 
 import conclusions
 import doc_tables
+import plan
 import targets
 from stored import OUTPUT, PUBLISHED, ROOT
 from test_results import script
@@ -40,7 +41,11 @@ def table(output: str) -> list[list[object]]:
 class Findings(unittest.TestCase):
     def test_the_performance_page_has_every_outcome_of_the_published_benchmarks(self) -> None:
         page = doc_tables.regenerated(ROOT / "docs/findings/performance.md", PUBLISHED)
-        outputs = "".join(file.read_text() for file in PUBLISHED.rglob(OUTPUT))
+        # The grid has several outcomes in a row, and marks only those that are not met.
+        grid = PUBLISHED / plan.GRID / OUTPUT
+        outputs = "".join(file.read_text() for file in PUBLISHED.rglob(OUTPUT) if file != grid)
+        misses = grid.read_text().count("MISSED") if grid.exists() else 0
+        self.assertEqual(page.count("**MISSED**"), misses)
         for outcome in "met", "MISSED", "undecided":
             stored = re.findall(rf"(?m)(?:[<>]= |[\d.]-)[\d.]+ +{outcome}|^  {outcome}:", outputs)
             self.assertEqual(page.count(f"| {outcome}"), len(stored), outcome)
@@ -76,7 +81,7 @@ class Findings(unittest.TestCase):
 
     def test_the_caption_says_whether_the_host_was_calm(self) -> None:
         rounds = script("rounds.py")["Rounds"](0, None)
-        for disturbed, start in (0, "Calm host: 3 of"), (1, "**DISTURBED HOST: 2 of"):
+        for disturbed, start in (0, "All rounds were calm.\n"), (1, "**DISTURBED HOST: 2 of"):
             rounds.kept, rounds.disturbed = 3, disturbed
             with contextlib.redirect_stdout(io.StringIO()) as printed:
                 rounds.print_summary()
@@ -86,9 +91,26 @@ class Findings(unittest.TestCase):
             self.assertEqual(targets.figures(output), [])
         self.assertIn("not checked", targets.host("an older output\n"))
 
+    def test_only_outputs_of_one_commit_on_a_calm_host_share_a_caption(self) -> None:
+        def output(commit: str, dropped: int, remark: str = "") -> str:
+            summary = f"Calm host: 3 of the table's 3 rounds were calm. Dropped rounds: {dropped}."
+            return f"ackmark 1 ({commit * 12}), A CPU, Linux\n$ it\n{summary}{remark}\n"
+
+        outputs = {"a": output("1", 0), "b": output("2", 0), "c": output("1", 4)}
+        caption = doc_tables.benchmark_caption(outputs | {"d": output("1", 0, " No check.")})
+        self.assertEqual(
+            re.sub(r"\(\S+\)", "", caption).split("\n\n"),
+            [
+                "Output of [a], [c]: A CPU, commit 1111111. All rounds were calm.",
+                "Output of [b]: A CPU, commit 2222222. All rounds were calm.",
+                "Output of [d]: A CPU, commit 1111111. All rounds were calm. No check.\n",
+            ],
+        )
+
     def test_the_conclusions_follow_the_values(self) -> None:
         output = stream_output([95], [50]) + stream_output([1_100], [900])
         self.assertIn("reach 0.50 to 9.00 times", conclusions.brokers_maximum(output))
+        self.assertIn("reach 0.95 to 11.00 times", conclusions.beside_bare_replicas(output))
         self.assertIn("`preset=fast`, they reach 0.95 to 11.00 times", conclusions.presets(output))
         ratios = [("ack p50", "10.5 (9 to 12)"), ("ack p50", "0.80 (0.7 to 0.9)")]
         ratios += [("ack p99", "35.5 (20 to 63)"), ("records/s", "Kafka saturated")]

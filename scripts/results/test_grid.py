@@ -1,0 +1,201 @@
+"""Tests of the grid, from what `bench_grid.py` prints to the docs. No load runs."""
+
+import argparse
+import collections
+import contextlib
+import io
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+from unittest.mock import patch
+
+import doc_tables
+import grid
+import measure
+import plan
+from stored import OUTPUT, ROOT
+from test_results import script
+
+BENCH = script("bench_grid.py")
+Rate, RunFailed = BENCH["Rate"], BENCH["RunFailed"]
+MANY, CACHED = "fsync-500-keyed-1024B-16KiB", "page-cache-3-sticky-1024B-256KiB"
+SPEEDS = {"fast": 400, "default": 200, "other layout": 320, "Kafka": 100, "earlier": 160}
+# Returns the rate of a shape and a side in the given round, or None for the rate in SPEEDS.
+Stub = Callable[[str, str, int], Any]
+
+
+class Grid(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(contextlib.redirect_stderr(io.StringIO()))
+        quiet = {"rest": lambda _: None, "reports_free_pages": lambda: False}
+        self.enterContext(patch.dict(BENCH["main"].__globals__, quiet))
+        self.enterContext(patch.object(BENCH["Rounds"], "is_calm", return_value=True))
+        self.enterContext(patch.dict(os.environ, KAFKA="/jars", ACKMARK_OLD=sys.executable))
+        self.runs: collections.Counter[tuple[str, str]] = collections.Counter()
+
+    def run_grid(self, stub: Stub, *arguments: str) -> tuple[int, str]:
+        """Returns the exit status and the output, which it also stores in `self.folder`."""
+
+        def mb_per_s(bench: Any, side: str) -> Any:
+            key = bench.shape.name(), side
+            self.runs[key] += 1
+            return stub(*key, self.runs[key]) or Rate(SPEEDS[side])
+
+        with (
+            patch.object(BENCH["Bench"], "mb_per_s", mb_per_s),
+            patch("subprocess.check_output", return_value="ackmark 0.1.0 (b564ec2e0123)\n"),
+            contextlib.redirect_stdout(io.StringIO()) as printed,
+        ):
+            status = BENCH["main"](arguments)
+        (self.folder / plan.GRID).mkdir(parents=True, exist_ok=True)
+        head = "ackmark 1 (0123456789ab), A CPU, Linux\n$ scripts/bench_grid.py\n"
+        (self.folder / plan.GRID / OUTPUT).write_text(head + printed.getvalue())
+        return status, printed.getvalue()
+
+    def page(self, name: str) -> str:
+        return doc_tables.regenerated(ROOT / name, self.folder)
+
+    def row(self, output: str, shape: str) -> list[object]:
+        (row,) = (row for row in grid.table(output) if row["Shape"] == f"`{shape}`")
+        return list(row.values())[1:]
+
+    def test_each_shape_has_a_row_and_the_readme_has_the_range_with_its_load(self) -> None:
+        status, output = self.run_grid(lambda *_: None)
+        self.assertEqual((status, len(list(grid.table(output)))), (0, 12))
+        self.assertNotIn(sys.executable, output)
+        page = self.page("docs/findings/performance.md")
+        self.assertIn("`fast` reaches 1.25 to 2.00 times the maximum throughput of ackmark's", page)
+        self.assertIn("It misses 0 of 26 measured targets.\n", page)
+        self.assertIn("| Over Kafka | Over b564ec2e |\n", page)
+        self.assertIn(f"| `{CACHED}` | 400 | 2.00 (2.00-2.00) | 4.00 (4.00-4.00) | - |\n", page)
+        self.assertRegex(
+            self.page("README.md"),
+            r"4\.00 times Kafka's .*12 shapes.* 3 to 500 partitions, records of 100 to 1024 B "
+            r"and batches of 16 to 256 KiB\.\n",
+        )
+
+    def test_only_a_whole_range_misses(self) -> None:
+        def stub(_: str, side: str, number: int) -> Any:
+            return {"Kafka": Rate(50 + 50 * number), "earlier": Rate(250)}.get(side)
+
+        status, output = self.run_grid(stub, "--only", MANY)
+        self.assertEqual(status, 1)
+        self.assertEqual(
+            self.row(output, MANY),
+            ["400", "1.25 (1.25-1.25)", "2.67 (2.00-4.00) undecided", "1.60 (1.60-1.60) **MISSED**"],
+        )
+        self.assertIn("misses 1 of 3 measured", grid.answer(output))
+
+    def test_a_failed_side_is_not_repeated_and_costs_only_its_own_ratio(self) -> None:
+        def stub(shape: str, side: str, number: int) -> None:
+            if shape == MANY and side in ("Kafka", "other layout") and number == 2:
+                raise RunFailed("no broker:\nsee /mnt/disk/broker.log, at 5 MB/s")
+
+        status, output = self.run_grid(stub)
+        self.assertEqual((status, self.runs[MANY, "Kafka"]), (1, 2))
+        self.assertIn("  Kafka failed: no broker: see PATH, at 5 MB/s\n", output.split(MANY)[1])
+        expected = ["400", "not measured", "not measured", "2.50 (2.50-2.50)"]
+        self.assertEqual(self.row(output, MANY), expected)
+        self.assertIn("0 of 24 measured targets. Failed runs left 2", grid.answer(output))
+        self.assertIn("[11 shapes", self.page("README.md"))
+
+    def test_a_failure_of_fast_ends_its_shape_and_a_grid_without_a_ratio_fails(self) -> None:
+        def stub(shape: str, side: str, _: int) -> None:
+            if (shape, side) == (MANY, "fast"):
+                raise RunFailed("no space")
+
+        status, output = self.run_grid(stub)
+        self.assertEqual((status, self.runs[MANY, "Kafka"]), (1, 0))
+        self.assertEqual(self.row(output, MANY), ["-", *["not measured"] * 3])
+        self.assertEqual(self.run_grid(stub, "--only", MANY)[0], 3)
+
+    def test_a_cold_kafka_is_named_and_can_only_cause_a_miss(self) -> None:
+        def stub(shape: str, side: str, number: int) -> Any:
+            return Rate(200 if shape == MANY else 100, number == 1) if side == "Kafka" else None
+
+        _, output = self.run_grid(stub, "--only", MANY, CACHED)
+        self.assertIn("not judged: Kafka had not warmed up in 1 of 3 rounds\n", output)
+        self.assertEqual(self.row(output, CACHED)[2], "4.00 (4.00-4.00)†")
+        self.assertEqual(self.row(output, MANY)[2], "2.00 (2.00-2.00)† **MISSED**")
+        self.assertIn("\n† Kafka had not warmed up", self.page("docs/findings/performance.md"))
+        self.assertIn("In 2 of those shapes, Kafka did not", self.page("README.md"))
+
+    def test_the_section_stays_short_if_every_ratio_is_marked(self) -> None:
+        def stub(shape: str, side: str, _: int) -> Any:
+            if (shape, side) == (MANY, "earlier"):
+                raise RunFailed("no space")
+            return Rate(100) if side == "fast" else Rate(200, side == "Kafka")
+
+        self.run_grid(stub)
+        section = self.page("docs/findings/performance.md").split("\n## ")[1]
+        self.assertEqual(section.count("**MISSED**"), 25)
+        self.assertLess(len(f"## {section}".split()), 450)
+
+    def run_kafka(self, status: int, stderr: str, read: int | None, *warnings: str) -> Any:
+        """Runs a mock of ackmark, which stores a result unless `read` is None."""
+        cell = {
+            "counts": {"acknowledged_records": 9, "consumed_records": read},
+            "rate": {"achieved_value_bytes_per_s": 5e6},
+            "status_reason": "a broker ended" if status else None,
+            "errors": {},
+        }
+        result = {"tool": {"build": "release"}, "warnings": warnings, "cells": [cell]}
+
+        def run(command: list[str], **_: object) -> subprocess.CompletedProcess[str]:
+            if read is not None:
+                folder = Path(command[command.index("--out") + 1], "grid/now")
+                folder.mkdir(parents=True)
+                (folder / "result.json").write_text(json.dumps(result))
+            return subprocess.CompletedProcess(command, status, "", stderr)
+
+        options = argparse.Namespace(ackmark="ackmark", data=".", kafka="jars", seconds=1)
+        with patch("subprocess.run", run):
+            return BENCH["Bench"](options, BENCH["SHAPES"][0]).mb_per_s("Kafka")
+
+    def test_a_result_says_whether_kafka_had_warmed_up(self) -> None:
+        self.assertEqual(self.run_kafka(0, "", 9, "virtual machine"), Rate(5, False))
+        source = (ROOT / "src/analysis/results/steady.rs").read_text()
+        for phrase in BENCH["COLD_PHRASES"]:
+            self.assertIn(f'"{phrase}"', source)
+            self.assertEqual(self.run_kafka(0, "", 9, f"kafka: {phrase}"), Rate(5, True))
+
+    def test_a_failed_run_has_a_reason(self) -> None:
+        for status, stderr, read, reason in [
+            (0, "", 8, "the consumer read only 8 of 9 records"),
+            (3, "a note\nackmark: no Java\n", None, "exit status 3: no Java"),
+            (3, "stored in /tmp/a\n", 9, "exit status 3: a broker ended"),
+            (6, "data is wrong: 1 lost\n", 9, "exit status 6: data is wrong: 1 lost"),
+            (-9, "", None, "exit status -9"),
+        ]:
+            with self.assertRaisesRegex(RunFailed, f"^{reason}$"):
+                self.run_kafka(status, stderr, read)
+
+    def test_make_results_runs_the_grid_only_when_named_and_keeps_one_with_a_gap(self) -> None:
+        self.assertNotIn(plan.GRID, [step.name for step in plan.selected([])])
+        (step,) = plan.selected(["grid"])
+
+        def stub(_: str, side: str, __: int) -> None:
+            if side == "Kafka":
+                raise RunFailed("no Java")
+
+        def call(command: list[str], environment: dict[str, str], stdout: io.StringIO) -> int:
+            self.assertEqual(environment["ACKMARK_OLD"], sys.executable)
+            status, output = self.run_grid(stub, *command[command.index(step.command[0]) + 1 :])
+            stdout.write(output)
+            return status
+
+        for is_quick, shapes in (False, 12), (True, 1):
+            options = argparse.Namespace(data=self.folder, kafka=self.folder, quick=is_quick)
+            stage = self.folder / str(is_quick)
+            with patch("measure.call", call), patch("measure.output", return_value="ackmark (a)"):
+                measure.measure([step], options, stage)
+            table = doc_tables.render("grid", stage) or ""
+            self.assertEqual(table.count("| not measured"), shapes)
+            self.assertIsNone(doc_tables.render("fast-beside-kafka", stage))
