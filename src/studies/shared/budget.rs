@@ -51,9 +51,8 @@ const THROUGHPUT_ROUND_S: f64 = 90.0;
 /// maxima. The runs are short so that each is repeated, because only repeats show how far another
 /// survey's maximum may lie.
 const MAXIMUM_RUN_FRACTION: f64 = 1.0 / 120.0;
-/// The shortest run, in seconds, that counts as a full run at maximum throughput. If the write cap
-/// does not allow for it, a maximum is left out, unless other loads are derived from that maximum.
-/// The value is a convention.
+/// The shortest run, in seconds, that counts as a full run at maximum throughput. The value is a
+/// convention.
 pub(crate) const FULL_MAXIMUM_S_MIN: f64 = 2.0;
 const WARM_UP_FRACTION: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
@@ -96,6 +95,9 @@ mod bytes_share {
     /// The most for one repeat of a step at maximum throughput. The schedule decides how many
     /// repeats the cap allows.
     pub(crate) const THROUGHPUT: f64 = 0.3;
+    /// The most for one run of an essential maximum. There are eight such runs, and with their
+    /// probes they must fit the two fifths of the cap that the other steps leave at worst.
+    pub(crate) const ESSENTIAL_RUN: f64 = 0.04;
     pub(crate) const BESIDE_MAXIMA: f64 = 0.6;
     pub(crate) const STEADY: f64 = 0.3;
     pub(crate) const OTHER: f64 = 0.05;
@@ -288,6 +290,15 @@ impl Budget {
         let extra = if step == Step::Steady { self.steady_extra_bytes } else { 0.0 };
         f64::from(self.run_tenths) / 10.0 * share * (self.total.bytes - self.steady_extra_bytes)
             + extra
+    }
+
+    /// Returns the bytes that each run of `step` may write so that one run of every essential maximum
+    /// fits the write cap. Returns `None` for other steps, and in a survey without all maxima.
+    pub(crate) fn essential_run_bytes(&self, step: Step) -> Option<f64> {
+        let beside_steady = if self.has(Step::Steady) { bytes_share::BESIDE_STEADY } else { 1.0 };
+        let bytes = beside_steady * (self.total.bytes - self.steady_extra_bytes);
+        (step.is_essential_maximum() && self.has_all_maxima())
+            .then_some(bytes_share::ESSENTIAL_RUN * bytes)
     }
 
     /// Returns what [`Budget::run_s`] would be without a write cap.

@@ -18,11 +18,11 @@ pub(crate) const MAXIMA_BUDGET: Duration = Duration::from_secs(240);
 /// The weight of the step `throughput` beside the further maxima, with which its shorter runs are
 /// repeated as often as theirs.
 const REPEATED_THROUGHPUT_WEIGHT: f64 = 54.0;
-/// The steps at maximum throughput, from the one that matters most to the decision on fsync.
-const MAXIMA: [Step; 4] = [Step::Throughput, Step::Keyed, Step::Tuned, Step::KeyedTuned];
+/// The steps at maximum throughput, in the order in which they get a further repeat. `Throughput`
+/// is owed its first repeat, so it gets its second only after `Keyed` and `Tuned` have one each.
+const MAXIMA: [Step; 4] = [Step::Keyed, Step::Tuned, Step::Throughput, Step::KeyedTuned];
 /// The fraction of the rounds' bytes that the maxima may take even if the other steps want more
-/// than the remainder. With the default write cap, it allows two repeats of the step `throughput`
-/// on a disk of 7 GB/s.
+/// than the remainder. The value is a convention.
 const MAXIMA_BYTES_FRACTION: f64 = 0.85;
 const ROUND_S: f64 = 36.0;
 /// The most repeats that a workload may have.
@@ -214,6 +214,12 @@ impl Step {
     /// such a step out if it does not fit.
     pub(crate) fn is_further_maximum(self) -> bool {
         self == Step::Tuned || self.is_keyed()
+    }
+
+    /// Returns whether the decision on fsync needs the step's maximum, so that its runs are
+    /// shortened to fit the write cap instead of being left out.
+    pub(crate) fn is_essential_maximum(self) -> bool {
+        matches!(self, Step::Throughput | Step::Tuned | Step::Keyed)
     }
 
     pub(crate) fn is_keyed(self) -> bool {
@@ -471,10 +477,8 @@ impl Schedule {
 
 /// Returns how many repeats each of `maxima` gets within `allowed`, and the bytes of them all.
 ///
-/// A shorter run would measure the disk's cache and the brokers' start, so only the number of runs
-/// gives way. Beyond the repeats that are owed, the steps get one each in the order of [`MAXIMA`],
-/// again and again. The step `throughput` thus has the two that a range needs before any other has
-/// one.
+/// Beyond the repeats that are owed, the steps get one each in the order of [`MAXIMA`], again and
+/// again.
 fn repeats_within(maxima: &[&Account], allowed: Cost) -> (BTreeMap<Step, u32>, f64) {
     let mut repeats = BTreeMap::new();
     let mut bytes: f64 = maxima.iter().map(|account| account.wanted_bytes(0.0)).sum();

@@ -24,6 +24,9 @@ use crate::studies::shared::workloads::{KEYED_PARTITIONS, PRESET_SLICES, Part, S
 /// The seconds for which a run at maximum throughput may always write, however low the write cap
 /// is. This covers its warm-up and two slices.
 const CUT_RUN_S_MIN: f64 = 0.3;
+/// The seconds for which a run at maximum throughput may write before it is cut off to leave bytes
+/// for the other maxima. Half of this time is the warm-up with keyed records.
+const SHARED_RUN_S_MIN: f64 = 1.0;
 /// The number of syncs for which a broker waits to create and to close one log. The value is an
 /// estimate, which keeps a disk with slow syncs from spending the budget on many partitions.
 const SYNCS_PER_LOG: f64 = 4.0;
@@ -270,8 +273,7 @@ impl<'a> Planner<'a> {
         let parts = self.workloads(step, &self.site_of(step)).into_iter().map(of_part);
         let mut runs = parts.fold(Cost::default(), Cost::plus);
         runs.bytes *= self.record.drive.amplification();
-        // A further maximum is costed at its full length, so that it runs whole or not at all.
-        if step == Step::Throughput {
+        if step.is_maximum() {
             runs.bytes = runs.bytes.min(self.fixed_bytes(step) + self.throughput_bytes(step));
         }
         if step.is_keyed() {
@@ -285,7 +287,14 @@ impl<'a> Planner<'a> {
     /// before its runs are cut off.
     pub(super) fn throughput_bytes(&self, step: Step) -> f64 {
         let (runs, bytes_per_s) = self.size(step);
-        let bytes = self.budget.bytes(step).max(runs as f64 * bytes_per_s * CUT_RUN_S_MIN);
+        let bytes_in = |seconds: f64| runs as f64 * bytes_per_s * seconds;
+        // The other loads are derived from the step `throughput`, so it must fit even a very low
+        // cap. A further maximum is left out instead.
+        let least_s = if step.is_further_maximum() { SHARED_RUN_S_MIN } else { CUT_RUN_S_MIN };
+        let alone = self.budget.bytes(step).max(bytes_in(least_s));
+        let bytes = self.budget.essential_run_bytes(step).map_or(alone, |run_bytes| {
+            (runs as f64 * run_bytes).max(bytes_in(SHARED_RUN_S_MIN)).min(alone)
+        });
         let for_keyed = self.site.free_bytes as f64 / KEYED_SPACE_DIVISOR;
         if step.is_keyed() { bytes.min(for_keyed) } else { bytes }
     }

@@ -271,10 +271,11 @@ fn scarce_bytes_go_to_the_maxima_in_the_order_of_their_importance() {
         |step: Step| Cost { seconds: 2.0, bytes: if step.is_maximum() { 100.0 } else { 0.1 } };
     for (bytes, expected) in [
         (150.0, [1, 0, 0, 0]),
-        (250.0, [2, 0, 0, 0]),
-        (350.0, [2, 1, 0, 0]),
+        (250.0, [1, 1, 0, 0]),
+        (350.0, [1, 1, 1, 0]),
+        (450.0, [2, 1, 1, 0]),
         (550.0, [2, 1, 1, 1]),
-        (750.0, [3, 2, 1, 1]),
+        (750.0, [2, 2, 2, 1]),
     ] {
         let allowed = Cost { seconds: 160.0, bytes };
         let mut schedule = Schedule::new(&Step::within(MAXIMA_BUDGET), false, allowed, cost);

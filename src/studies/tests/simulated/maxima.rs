@@ -66,17 +66,22 @@ fn a_default_survey_repeats_the_maxima_of_tuned_brokers_and_of_keyed_records() {
     assert_eq!(survey.record.keyed_write_back_s.len(), keyed_runs);
 }
 
-#[test]
-fn on_a_fast_disk_the_write_cap_takes_runs_away_but_shortens_none() {
-    let server = World {
+/// A large machine, whose disks limit its throughput.
+fn server(bytes_per_s: f64) -> World {
+    World {
+        bytes_per_s,
         sync_s: 50e-6,
         cpus: 64.0,
         memory_bytes: 512e9,
         free_bytes: 3.8e12,
         ..local_disk()
-    };
-    for (bytes_per_s, further_runs_min) in [(0.3e9, 2), (1e9, 2), (3e9, 1), (7e9, 0)] {
-        let survey = default_survey(World { bytes_per_s, ..server });
+    }
+}
+
+#[test]
+fn up_to_three_gigabytes_a_second_the_write_cap_takes_runs_away_but_shortens_none() {
+    for (bytes_per_s, further_runs_min) in [(0.3e9, 2), (1e9, 2), (3e9, 1)] {
+        let survey = default_survey(server(bytes_per_s));
         let findings = Findings::of(&survey);
         let runs = Scenario::ALL
             .map(|scenario| findings.maximum(scenario, Fsync).map_or(0, |maximum| maximum.runs));
@@ -86,8 +91,23 @@ fn on_a_fast_disk_the_write_cap_takes_runs_away_but_shortens_none() {
             let has_range = maximum.megabytes_per_s.estimate.range.is_some();
             assert!(maximum.run_s > 1.99 && has_range, "{bytes_per_s}: {maximum:?}");
         }
+        assert!(!details_of(&survey).contains("left no room for throughput"), "{bytes_per_s}");
+    }
+}
+
+#[test]
+fn a_fast_server_measures_the_tuned_and_the_keyed_maxima_within_the_default_write_cap() {
+    for (bytes_per_s, copies) in [(5e9, 3.0), (7e9, 3.0), (10e9, 3.0), (5e9, 1.0), (7e9, 1.0)] {
+        // `Case::run` asserts that the survey kept to its write cap.
+        let survey = default_survey(World { copies, ..server(bytes_per_s) });
+        let (maxima, summary) = (Findings::of(&survey).maxima, printed_summary(&survey));
+        let modes = |scenario| maxima.iter().filter(|maximum| maximum.scenario == scenario).count();
+        let [usual, tuned, keyed, keyed_tuned] = Scenario::ALL.map(modes);
+        assert_eq!([usual, tuned, keyed], [3, 2, 3], "{bytes_per_s}\n{summary}");
+        assert!(maxima.iter().all(|maximum| maximum.run_s > 0.45), "{bytes_per_s}\n{summary}");
+        assert!(summary.contains("maximum MB/s, 200 partitions"), "{summary}");
         let is_noted = details_of(&survey).contains("--max-write left no room for throughput");
-        assert_eq!(is_noted, runs.contains(&0), "{bytes_per_s}: {runs:?}");
+        assert_eq!(is_noted, keyed_tuned == 0, "{bytes_per_s}\n{summary}");
     }
 }
 
