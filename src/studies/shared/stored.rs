@@ -178,6 +178,10 @@ pub(crate) struct Record {
     /// `--max-write`. Absent with `--need`, in a survey that ended early, and in earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) limited_by_max_write: Option<BTreeSet<String>>,
+    /// The workloads at maximum throughput for which the free space allowed fewer bytes than
+    /// `--max-write`. If one of their runs was cut off, the free space was the cause.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) bounded_by_free_space: BTreeSet<String>,
     /// The verdict as it was stored. An old verdict that was based on short repeats (slices) is
     /// shown unchanged, because the current rules judge only continuous runs.
     #[serde(default, skip_serializing)]
@@ -253,6 +257,7 @@ impl Record {
             lowered: None,
             write_cap: None,
             limited_by_max_write: None,
+            bounded_by_free_space: BTreeSet::new(),
             summary: StoredSummary::default(),
         }
     }

@@ -286,17 +286,31 @@ impl<'a> Planner<'a> {
     /// Returns the bytes that one repeat of `step`, which runs at maximum throughput, may write
     /// before its runs are cut off.
     pub(super) fn throughput_bytes(&self, step: Step) -> f64 {
+        self.bytes_within_cap(step).min(self.bytes_within_space(step))
+    }
+
+    /// Returns the bytes that the free space allows for one repeat of `step`, or infinity if
+    /// retention bounds its logs.
+    pub(super) fn bytes_within_space(&self, step: Step) -> f64 {
+        if step.is_keyed() {
+            self.site.free_bytes as f64 / KEYED_SPACE_DIVISOR
+        } else {
+            f64::INFINITY
+        }
+    }
+
+    /// Returns the bytes that the write cap allows for one repeat of `step`, which runs at maximum
+    /// throughput.
+    fn bytes_within_cap(&self, step: Step) -> f64 {
         let (runs, bytes_per_s) = self.size(step);
         let bytes_in = |seconds: f64| runs as f64 * bytes_per_s * seconds;
         // The other loads are derived from the step `throughput`, so it must fit even a very low
         // cap. A further maximum is left out instead.
         let least_s = if step.is_further_maximum() { SHARED_RUN_S_MIN } else { CUT_RUN_S_MIN };
         let alone = self.budget.bytes(step).max(bytes_in(least_s));
-        let bytes = self.budget.essential_run_bytes(step).map_or(alone, |run_bytes| {
+        self.budget.essential_run_bytes(step).map_or(alone, |run_bytes| {
             (runs as f64 * run_bytes).max(bytes_in(SHARED_RUN_S_MIN)).min(alone)
-        });
-        let for_keyed = self.site.free_bytes as f64 / KEYED_SPACE_DIVISOR;
-        if step.is_keyed() { bytes.min(for_keyed) } else { bytes }
+        })
     }
 
     pub(super) fn probe_cost(&self) -> Cost {

@@ -360,8 +360,14 @@ impl<'a> Steps<'a> {
                     _ if step.is_maximum() => {
                         // Journals are filled with zeros before the load.
                         let left = (self.bytes_left() - cost::fixed_bytes(&workload)).max(0.0);
-                        let run_bytes = self.planner.throughput_bytes(step).min(left)
-                            / self.planner.size(step).0 as f64;
+                        let bytes = self.planner.throughput_bytes(step).min(left);
+                        if self.planner.bytes_within_space(step) <= bytes {
+                            self.planner
+                                .record
+                                .bounded_by_free_space
+                                .insert(part.name().to_owned());
+                        }
+                        let run_bytes = bytes / self.planner.size(step).0 as f64;
                         let record = &self.planner.record;
                         let writes = workload
                             .cells()

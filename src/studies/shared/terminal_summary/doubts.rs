@@ -8,6 +8,14 @@ use crate::studies::shared::workloads::Part;
 /// A run counts as cut off if it lasted less than this fraction of its planned length.
 const CUT_OFF_FRACTION: f64 = 0.9;
 
+/// What set how long or how often a workload ran.
+#[derive(Clone, Copy, Debug)]
+enum Limit {
+    Budget,
+    WriteCap,
+    FreeSpace,
+}
+
 /// The reasons for the doubts about a table's values.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Doubts {
@@ -15,6 +23,7 @@ pub(super) struct Doubts {
     has_mark: bool,
     pub(super) has_write_cap: bool,
     has_budget: bool,
+    has_free_space_limit: bool,
     /// Whether a value is uncertain for a limit that the survey did not record.
     has_unknown_limit: bool,
 }
@@ -24,9 +33,10 @@ impl Doubts {
     pub(super) fn add(&mut self, survey: &Survey, part: Part, figure: Figure) {
         self.has_mark |= figure.marked;
         if figure.marked_if(false).is_uncertain() {
-            match was_limited_by_write_cap(survey, part) {
-                Some(true) => self.has_write_cap = true,
-                Some(false) => self.has_budget = true,
+            match limit(survey, part) {
+                Some(Limit::Budget) => self.has_budget = true,
+                Some(Limit::WriteCap) => self.has_write_cap = true,
+                Some(Limit::FreeSpace) => self.has_free_space_limit = true,
                 None => self.has_unknown_limit = true,
             }
         }
@@ -34,29 +44,37 @@ impl Doubts {
 
     /// Returns the sentence that explains the uncertain values, if there are any.
     pub(super) fn note(self) -> Option<String> {
-        let reason = match (self.has_budget, self.has_write_cap) {
-            (true, true) => "--budget or --max-write limited its runs",
-            (true, false) => "--budget limited its runs",
-            (false, true) => "--max-write limited its runs",
-            _ if self.has_unknown_limit => "it had too few or too short runs",
-            _ if self.has_mark => "its run did not go as planned",
-            _ => return None,
+        let limits = [
+            self.has_budget.then_some("--budget"),
+            self.has_write_cap.then_some("--max-write"),
+            self.has_free_space_limit.then_some("the free space"),
+        ];
+        let limits: Vec<&str> = limits.into_iter().flatten().collect();
+        let reason = if !limits.is_empty() {
+            format!("{} limited its runs", limits.join(" or "))
+        } else if self.has_unknown_limit {
+            "it had too few or too short runs".to_owned()
+        } else if self.has_mark {
+            "its run did not go as planned".to_owned()
+        } else {
+            return None;
         };
         Some(format!("\"Roughly\" or a range marks an uncertain value; {reason}."))
     }
 }
 
-/// Returns whether `--max-write`, and not `--budget`, set how long or how often `part` ran. Returns
-/// `None` if that is unknown.
-fn was_limited_by_write_cap(survey: &Survey, part: Part) -> Option<bool> {
+/// Returns what limited the runs of `part`, or `None` if that is unknown.
+fn limit(survey: &Survey, part: Part) -> Option<Limit> {
     if part.is_maximum() && was_cut_off(survey, part) {
-        return Some(true);
+        let is_by_space = survey.record.bounded_by_free_space.contains(part.name());
+        return Some(if is_by_space { Limit::FreeSpace } else { Limit::WriteCap });
     }
-    Some(survey.record.limited_by_max_write.as_ref()?.contains(part.name()))
+    let is_capped = survey.record.limited_by_max_write.as_ref()?.contains(part.name());
+    Some(if is_capped { Limit::WriteCap } else { Limit::Budget })
 }
 
-/// Returns whether a run of `part` at maximum throughput was faster than expected, and so had
-/// written its part of the write cap before its planned end.
+/// Returns whether a run of `part` at maximum throughput had written its part of the write cap or of
+/// the free space before its planned end.
 fn was_cut_off(survey: &Survey, part: Part) -> bool {
     let planned = survey
         .result(part)

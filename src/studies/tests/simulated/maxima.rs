@@ -192,6 +192,19 @@ fn a_small_volume_goes_without_the_keyed_records_and_says_so() {
 }
 
 #[test]
+fn keyed_runs_that_the_free_space_cuts_off_do_not_blame_the_write_cap() {
+    let world = World { bytes_per_s: 1.5e9, free_bytes: 28e9, ..local_disk() };
+    let mut survey = Case::new(world, None).with("--max-write 5000GB").run().unwrap().survey;
+    let run_s = survey.cells(Part::KeyedSynced)[0].repeats[0].measured_s;
+    assert!(run_s < 1.8, "{run_s}");
+    // The summary names a limit only for an uncertain value.
+    scale(&mut survey, Part::KeyedSynced, &[0.3, 2.5, 2.0]);
+    let summary = unwrapped(&printed_summary(&survey));
+    assert!(summary.contains("the free space limited its runs"), "{summary}");
+    assert!(!summary.contains("--max-write"), "{summary}");
+}
+
+#[test]
 fn what_does_not_fit_the_summary_is_in_the_report() {
     let mut survey = default_survey(local_disk());
     for result in &mut survey.results {
