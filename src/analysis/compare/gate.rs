@@ -180,16 +180,17 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
 /// records and samples in every cell, except cells with `acks=0`.
 /// `NOT_ENOUGH_REPLICAS` errors are accepted in a cell with injected outages.
 pub fn unsound(result: &RunResult) -> Option<String> {
-    let reason = |text: &Option<String>| text.as_deref().unwrap_or("no reason given").to_owned();
+    let reason = |text: Option<&str>| text.unwrap_or("no reason given").to_owned();
     if result.status == Status::Partial {
-        return Some(format!("it is partial ({})", reason(&result.status_reason)));
+        return Some(format!("it is partial ({})", reason(result.status_reason.as_deref())));
     }
     if let Some(open) = result.differences.rule().unwaived() {
         return Some(format!("it is inconclusive ({})", open.causes()));
     }
     result.cells.iter().find_map(|cell| {
         if cell.status == Status::Partial {
-            return Some(format!("{} is partial ({})", cell.name, reason(&cell.status_reason)));
+            let why = reason(cell.status_reason.as_deref());
+            return Some(format!("{} is partial ({why})", cell.name));
         }
         let is_expected =
             |name: &str| name.starts_with("NOT_ENOUGH_REPLICAS") && !cell.outages().is_empty();

@@ -13,11 +13,13 @@ impl RunResult {
     /// Returns whether every cell ran to completion with samples, and no record failed unless the
     /// workload injects faults.
     pub(crate) fn is_fully_measured(&self) -> bool {
-        let is_sound = |cell: &Cell| {
-            let has_samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
-            has_samples && (cell.errors.is_empty() || !self.workload_of(cell).fault.is_empty())
-        };
-        self.status == Status::Complete && self.cells.iter().all(is_sound)
+        self.status == Status::Complete && self.cells.iter().all(|cell| self.is_sound(cell))
+    }
+
+    /// Returns whether `cell` has samples, and no failed record unless its workload injects faults.
+    pub(crate) fn is_sound(&self, cell: &Cell) -> bool {
+        let has_samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
+        has_samples && (cell.errors.is_empty() || !self.workload_of(cell).fault.is_empty())
     }
 
     /// Returns the broken guarantees that the checkers found, such as lost records, each with its

@@ -23,12 +23,11 @@ use super::exit::{Exit, Failure};
 use super::heartbeat::Heartbeat;
 use super::waive::WaiveFlag;
 use super::{directories, print, run, say, signals};
-use crate::analysis::results::schema::{Cell, RunResult, Status};
+use crate::analysis::results::schema::{Cell, RunResult, Status, StatusReason};
 use crate::analysis::results::time;
 use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::harness::runner::reason::with_sources;
-use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::studies::shared::need;
 use crate::studies::shared::request::{Options, Request, SurveyError, SurveyRun};
 use crate::studies::shared::schedule::Step;
@@ -162,20 +161,17 @@ pub(super) fn conclude(
 /// Returns whether `result` is valid, apart from the runs that `--max-write` ended or prevented, of
 /// which the summary warns.
 fn is_usable(result: &RunResult) -> bool {
-    let is_capped = |cell: &Cell| cell.status_reason.as_deref() == Some(WRITE_CAP_REACHED);
+    let is_capped = |cell: &Cell| cell.status_reason == Some(StatusReason::WriteCap);
     if !result.cells.iter().any(is_capped) {
         return result.is_valid();
     }
-    let mut measured = result.clone();
-    measured.cells.retain(|cell| {
+    let is_excused_or_sound = |cell: &Cell| {
         let is_prevented = cell.repeats.is_empty()
             || (is_capped(cell) && cell.latency.acknowledged.count == 0 && cell.errors.is_empty());
-        !is_prevented
-    });
-    if measured.cells.iter().all(|cell| is_capped(cell) || cell.status == Status::Complete) {
-        measured.status = Status::Complete;
-    }
-    measured.is_valid()
+        let has_ended_well = is_capped(cell) || cell.status == Status::Complete;
+        is_prevented || (has_ended_well && result.is_sound(cell))
+    };
+    result.cells.iter().all(is_excused_or_sound) && result.differences.rule().unwaived().is_none()
 }
 
 /// Prints the last lines of the summary, which say where the details are. Scripts read the HTML
@@ -277,28 +273,35 @@ mod tests {
     use crate::analysis::results::folder;
     use crate::config::difference::Difference;
 
-    fn end(result: &mut RunResult, index: usize, reason: &str) {
+    fn end(result: &mut RunResult, index: usize, reason: StatusReason) {
         result.status = Status::Partial;
         result.cells[index].status = Status::Partial;
-        result.cells[index].status_reason = Some(reason.to_owned());
+        result.cells[index].status_reason = Some(reason);
+    }
+
+    #[test]
+    fn the_write_cap_is_stored_and_read_as_earlier_releases_stored_it() {
+        let stored = serde_json::json!("the drive had written all of --max-write");
+        assert_eq!(serde_json::to_value(StatusReason::WriteCap).unwrap(), stored);
+        assert_eq!(serde_json::from_value::<StatusReason>(stored).unwrap(), StatusReason::WriteCap);
     }
 
     #[test]
     fn the_write_cap_excuses_the_runs_that_it_ended_and_no_other_flaw() {
         let whole = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
         let mut capped = whole.clone();
-        end(&mut capped, 0, WRITE_CAP_REACHED);
+        end(&mut capped, 0, StatusReason::WriteCap);
         assert!(is_usable(&whole) && is_usable(&capped) && !capped.is_valid());
 
         let mut prevented = capped.clone();
-        end(&mut prevented, 1, "not run");
+        end(&mut prevented, 1, StatusReason::Other("not run".to_owned()));
         prevented.cells[1].repeats.clear();
         prevented.cells[0].latency.acknowledged.count = 0;
         assert!(is_usable(&prevented));
 
         for result in [whole, capped] {
             let mut failed = result.clone();
-            end(&mut failed, 1, "a drive failed to write");
+            end(&mut failed, 1, StatusReason::Other("a drive failed to write".to_owned()));
             let mut empty = result.clone();
             empty.cells[1].latency.acknowledged.count = 0;
             let mut differing = result;

@@ -191,7 +191,7 @@ impl Measurements {
                 );
             }
             if let Some(reason) = &self.failures[planned.index] {
-                cell.status_reason = Some(reason.clone());
+                cell.status_reason = Some(schema::StatusReason::Other(reason.clone()));
             }
             cell
         };

@@ -30,7 +30,7 @@ use super::load::resting::CoolDownBudget;
 use super::load::slices::Slices;
 #[cfg(test)]
 pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
-pub(crate) use super::load::slices::{Cutoff, Method, WRITE_CAP_REACHED};
+pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;
 use super::plan::subject::{LaunchOptions, RunFolder, Subject};

@@ -323,7 +323,7 @@ fn a_load_of_which_every_record_was_refused_fails() {
     let mut survey = on(System::Existing, "page-cache", 0, ClientView::default());
     let repeat = &mut survey.results[0].cells[0].repeats[0];
     repeat.status = Status::Partial;
-    repeat.status_reason = Some(NOTHING_DELIVERED.to_owned());
+    repeat.status_reason = Some(NOTHING_DELIVERED.to_owned().into());
     repeat.counts.failed_records = std::mem::take(&mut repeat.counts.acknowledged_records);
     assert_is(&survey, Outcome::Fails, &["refused"]);
 }

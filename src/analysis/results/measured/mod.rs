@@ -45,7 +45,7 @@ pub struct Measured {
     /// The repeat's index, from 0.
     pub repeat: usize,
     /// The reason why the repeat ended early; `None` if it ran to completion.
-    pub cut_short: Option<String>,
+    pub cut_short: Option<schema::StatusReason>,
     /// The start of the measured period, in nanoseconds on the load generator's monotonic clock.
     pub measured_from_ns: Option<u64>,
     /// The actual length of the measured period, in seconds.
@@ -364,13 +364,14 @@ pub(super) fn total_errors<'a>(
     errors
 }
 
-fn status_reason(workload: &Workload, repeats: &[Measured]) -> Option<String> {
+fn status_reason(workload: &Workload, repeats: &[Measured]) -> Option<schema::StatusReason> {
     let planned = workload.load.repeats;
     match repeats.iter().find_map(|repeat| repeat.cut_short.clone()) {
         Some(reason) => Some(reason),
-        None if repeats.is_empty() => Some("not run".to_owned()),
+        None if repeats.is_empty() => Some(schema::StatusReason::Other("not run".to_owned())),
         None if repeats.len() < planned => {
-            Some(format!("{} of {planned} repeats were run", repeats.len()))
+            let text = format!("{} of {planned} repeats were run", repeats.len());
+            Some(schema::StatusReason::Other(text))
         }
         None => None,
     }

@@ -267,7 +267,7 @@ fn a_member_that_is_refused_is_named_with_the_code() {
 fn a_cut_short_repeat_makes_its_cell_partial() {
     let (workload, cells) = planned();
     let mut cut = repeat(0, 10, 100 * US);
-    cut.cut_short = Some("interrupted".to_owned());
+    cut.cut_short = Some("interrupted".to_owned().into());
     let partial = cell(&workload, &cells[0], &[cut], None);
     assert_eq!(partial.status, schema::Status::Partial);
     let one_of_two = cell(&workload, &cells[0], &[repeat(0, 10, 100 * US)], None);

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use self::evidence::Evidence;
 use super::measured::Measured;
-use super::schema::{Cell, RunResult, Status};
+use super::schema::{Cell, RunResult, Status, StatusReason};
 use super::warnings::{ACHIEVED_FRACTION_MIN, CellWarning};
 use crate::analysis::results::client_marks::{CONSUMER_LAG, HELD_BACK, REUSED_BODIES};
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
@@ -249,6 +249,7 @@ pub(crate) fn apply(
             "acks" => NOTHING_DELIVERED.to_owned(),
             factor => format!("invalid: {factor} was not {}", invalid.asked),
         };
+        let reason = StatusReason::Other(reason);
         for repeat in &mut cell.repeats {
             repeat.status = Status::Partial;
             repeat.status_reason.get_or_insert_with(|| reason.clone());

@@ -4,6 +4,8 @@
 //! reason is stored beside it. Unknown keys are ignored when a result is read.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -109,12 +111,16 @@ impl RunResult {
 
     /// Replaces the status "interrupted" with `reason` throughout, for a run that stopped itself.
     pub(crate) fn explain_interruption(&mut self, reason: &str) {
-        let mut reasons = vec![&mut self.status_reason];
+        let mut reasons = Vec::new();
         for cell in &mut self.cells {
             reasons.push(&mut cell.status_reason);
             reasons.extend(cell.repeats.iter_mut().map(|repeat| &mut repeat.status_reason));
         }
-        for text in reasons.into_iter().flatten() {
+        let texts = reasons.into_iter().flatten().filter_map(|own| match own {
+            StatusReason::WriteCap => None,
+            StatusReason::Other(text) => Some(text),
+        });
+        for text in texts.chain(self.status_reason.as_mut()) {
             *text = text.replace(INTERRUPTED, reason);
         }
     }
@@ -159,6 +165,52 @@ pub enum Status {
     /// The run, cell or repeat was interrupted, failed or is invalid. What was measured until then
     /// is kept.
     Partial,
+}
+
+/// Why a cell or a repeat is partial. It is stored as its text, to which it dereferences.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum StatusReason {
+    /// The load was ended because the disks had written all that `--max-write` allows.
+    WriteCap,
+    /// Any other reason, in words.
+    Other(String),
+}
+
+/// The stored form of [`StatusReason::WriteCap`], which must not change.
+const STORED_WRITE_CAP: &str = "the drive had written all of --max-write";
+
+impl From<String> for StatusReason {
+    fn from(stored: String) -> StatusReason {
+        if stored == STORED_WRITE_CAP {
+            StatusReason::WriteCap
+        } else {
+            StatusReason::Other(stored)
+        }
+    }
+}
+
+impl From<StatusReason> for String {
+    fn from(reason: StatusReason) -> String {
+        reason.to_string()
+    }
+}
+
+impl Deref for StatusReason {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        match self {
+            StatusReason::WriteCap => STORED_WRITE_CAP,
+            StatusReason::Other(text) => text.as_str(),
+        }
+    }
+}
+
+impl fmt::Display for StatusReason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self)
+    }
 }
 
 /// The workload, with all defaults filled in.
@@ -214,7 +266,8 @@ pub struct Cell {
     pub status: Status,
     /// Why the cell is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub status_reason: Option<String>,
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub status_reason: Option<StatusReason>,
     /// The counts of the records of the measured period, summed over all repeats.
     pub counts: Counts,
     /// The failed produce attempts, by Kafka error name or as `DISCONNECTED`, `NO_ANSWER` or

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Counts, ErrorCount, GroupRepeat, Latency, Status};
+use super::{Counts, ErrorCount, GroupRepeat, Latency, Status, StatusReason};
 use crate::analysis::results::waits::LongestWait;
 
 /// One repeat of a cell.
@@ -19,7 +19,8 @@ pub struct Repeat {
     pub status: Status,
     /// Why the repeat is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub status_reason: Option<String>,
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
+    pub status_reason: Option<StatusReason>,
     /// The start of the measured period, in nanoseconds on the same clock as the ISR events'
     /// timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -25,6 +25,7 @@ use std::time::Duration;
 use crate::analysis::results::clocks::Link;
 use crate::analysis::results::measured::Measured;
 use crate::analysis::results::observed::evidence::PlacementEvidence;
+use crate::analysis::results::schema::StatusReason;
 use crate::analysis::results::{described, schema};
 use crate::config::cells::{Block, Cell};
 use crate::config::setup::brokers::SEGMENT_PROPERTY;
@@ -369,11 +370,12 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 slices::end_early(&mut measured, planned, self.run.is_stopped());
             }
             if self.run.slices.as_ref().is_some_and(|slices| slices.is_capped) {
-                measured.cut_short = Some(slices::WRITE_CAP_REACHED.to_owned());
+                measured.cut_short = Some(StatusReason::WriteCap);
             }
         }
         if let Some(error) = &logs.error {
-            measured.cut_short = Some(format!("a drive failed to write: {error}"));
+            measured.cut_short =
+                Some(StatusReason::Other(format!("a drive failed to write: {error}")));
         }
         if self.method().cutoff.is_some()
             && self.system.seen().is_some()
@@ -402,7 +404,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 Ok((verdict, expired)) => {
                     measured.check.insert(cell::check(promise, verdict)).expired = expired;
                 }
-                Err(error) => measured.cut_short = Some(with_sources(&error)),
+                Err(error) => measured.cut_short = Some(StatusReason::Other(with_sources(&error))),
             }
         }
     }
@@ -422,7 +424,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         // The load generator only sees connections close, so report the node's exit as the cause.
         let running = self.system.check_running();
         if let Err(error) = &running {
-            measured.cut_short = Some(with_sources(error));
+            measured.cut_short = Some(StatusReason::Other(with_sources(error)));
         }
         self.run.measurements.repeats[planned.index].push(measured);
         Ok(running.map_err(ClusterError::from)?)

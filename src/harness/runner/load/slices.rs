@@ -48,10 +48,6 @@ const BACKLOG_MAX: Duration = Duration::from_secs(8);
 /// such a run is deliberately overloaded, and only its throughput matters.
 pub(crate) const WRITTEN_BACK_DRAIN: Duration = Duration::from_millis(500);
 
-/// The reason given for a partial repeat that reached [`Method::write_bytes_max`]. Stored results
-/// are searched for this text, so it must not change.
-pub(crate) const WRITE_CAP_REACHED: &str = "the drive had written all of --max-write";
-
 /// The options that determine how a session measures its cells.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Method {

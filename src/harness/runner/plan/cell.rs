@@ -245,7 +245,9 @@ pub fn measured(
     let zero = outcome.measured_from;
     Measured {
         repeat,
-        cut_short: outcome.interrupted.then(|| "interrupted".to_owned()),
+        cut_short: outcome
+            .interrupted
+            .then(|| schema::StatusReason::Other(schema::INTERRUPTED.to_owned())),
         measured_from_ns: Some(outcome.measured_from.0),
         ended_ns: Some(outcome.measured_from.plus(outcome.wall).0),
         spans: outcome.spans,

@@ -9,10 +9,9 @@ use super::stored::{Extremes, GateCost, LongClient, LongOutage};
 use crate::analysis::results::clocks::Link;
 use crate::analysis::results::outages::long::LongOutageDetails;
 use crate::analysis::results::outages::{HoldUp, Outage};
-use crate::analysis::results::schema::{Repeat, RunResult};
+use crate::analysis::results::schema::{Repeat, RunResult, StatusReason};
 use crate::analysis::statistics::median::lower_median;
 use crate::config::workload::Workload;
-use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::runtime::measure::storage_facts::free_page_reporting;
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::need::RECORDS_PER_S_MIN;
@@ -77,11 +76,11 @@ impl<'a> Event<'a> {
         let other = |reason: &str| Unusable::Other(reason.to_owned());
         let repeat = result.cells.first().and_then(|cell| cell.repeats.first());
         let repeat = repeat.ok_or_else(|| other("the load did not start"))?;
-        match repeat.status_reason.as_deref() {
-            Some(WRITE_CAP_REACHED) => {
+        match &repeat.status_reason {
+            Some(StatusReason::WriteCap) => {
                 return Err(other("the disks had written all of --max-write"));
             }
-            Some(reason) => return Err(other(reason)),
+            Some(StatusReason::Other(reason)) => return Err(other(reason.as_str())),
             None => {}
         }
         let event = Event::find(result).ok_or_else(|| not_sustained(plan, repeat))?;

@@ -11,10 +11,9 @@ use super::stored::{LongClient, LongOutage};
 use crate::analysis::results::folder;
 use crate::analysis::results::outages::long::LongOutageDetails;
 use crate::analysis::results::outages::{HoldUp, Outage, TWO_FOLLOWERS};
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::schema::{RunResult, StatusReason};
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 use crate::config::workload::{FaultKind, Fetching, Role, Target};
-use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::kafka::types::{BrokerId, HwmGate};
 use crate::studies::isr_cost::cautions;
 use crate::studies::isr_cost::plan::{Choices, Plan};
@@ -331,7 +330,7 @@ fn a_run_without_a_usable_outage_gives_its_reason() {
         problem(|result| outages(result)[0].long.as_mut().unwrap().detection_ns = None);
     assert!(undetected.reason().contains("never left the ISR"));
     let capped = problem(|result| {
-        result.cells[0].repeats[0].status_reason = Some(WRITE_CAP_REACHED.to_owned());
+        result.cells[0].repeats[0].status_reason = Some(StatusReason::WriteCap);
     });
     assert!(capped.reason().contains("--max-write"));
     let overloaded = problem(|result| {

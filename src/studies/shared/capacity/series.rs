@@ -9,7 +9,7 @@ pub(crate) use super::search::Attempt;
 use super::search::{NARROW, Search};
 use super::trial::Trial;
 use super::{Capacity, End, Goal, Stop};
-use crate::harness::runner::session::WRITE_CAP_REACHED;
+use crate::analysis::results::schema::StatusReason;
 use crate::studies::drive::harm::Sign;
 use crate::studies::shared::findings::verdict::{self, ModeVerdict};
 use crate::studies::shared::judge::advice::LIMIT_MS_MAX;
@@ -352,7 +352,7 @@ impl Series<'_> {
         tried.trials.push(trial);
         tried.runs.push(measured);
         match mode.run.and_then(|run| run.evidence.flaw) {
-            Some(Flaw::EndedEarly(why)) if why == WRITE_CAP_REACHED => Err(End::MaxWrite),
+            Some(Flaw::EndedEarly(StatusReason::WriteCap)) => Err(End::MaxWrite),
             Some(Flaw::EndedEarly(_)) => Err(End::Error),
             _ => Ok(()),
         }

@@ -7,8 +7,8 @@ use super::outcome::Reason;
 use super::queues::{Lag, Queue, Remainder};
 use super::shortfall::Shortfall;
 use super::{LATE_FRACTION_MAX, MARGIN};
+use crate::analysis::results::schema::StatusReason;
 use crate::analysis::results::stalls::Cause;
-use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::studies::shared::budget::max_write;
 use crate::studies::shared::need::{Outcome, RECORDS_PER_S_MIN};
 use crate::studies::shared::plan::two_digits;
@@ -82,7 +82,7 @@ pub(crate) fn to_decide(evidence: &Evidence, decision: &Decision) -> Option<Chan
     let for_rolls = rolls.map_or(0.0, Rolls::sufficient_run_s) / evidence.planned_s;
     let scale = match &decision.reason {
         Reason::Flaw(Flaw::Stopped(sign)) => return remedy(&sign.advice()),
-        Reason::Flaw(Flaw::EndedEarly(why)) if why == WRITE_CAP_REACHED => {
+        Reason::Flaw(Flaw::EndedEarly(StatusReason::WriteCap)) => {
             let factor = RATE_MARGIN * evidence.planned_s / evidence.measured_s.max(1.0);
             return remedy(&max_write(factor * evidence.write_bytes_max?));
         }

@@ -15,7 +15,7 @@ use super::windows::FewProducers;
 use super::{BACKLOG_S_MIN, DRIVE_FULL, LATE_FRACTION_MAX, SATURATED, differences};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::NOTHING_DELIVERED;
-use crate::analysis::results::schema::Status;
+use crate::analysis::results::schema::{Status, StatusReason};
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
 use crate::config::difference::{Differences, Unwaived};
 use crate::kafka::types::DurabilityMode::PageCache;
@@ -152,7 +152,7 @@ pub(crate) struct Control {
 /// A way in which a run differed from the one that the user asked for.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Flaw {
-    EndedEarly(String),
+    EndedEarly(StatusReason),
     /// The load was stopped to protect the cluster's other clients.
     Stopped(Sign),
     /// The run was too short to decide. The value is its planned length in seconds.
@@ -427,7 +427,8 @@ fn flaw(run: Run<'_>) -> Option<Flaw> {
     // A deleted topic explains whatever else went wrong, so it takes precedence.
     let was_deleted = record.stop() == Some(&Sign::TopicDeleted);
     if repeat.status != Status::Complete && !was_refused && !was_deleted {
-        Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
+        let unknown = || StatusReason::Other("no reason given".to_owned());
+        Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or_else(unknown)))
     } else if let Some(sign) = record.stop() {
         Some(Flaw::Stopped(sign.clone()))
     } else if let Some(open) = differences.rule().unwaived() {

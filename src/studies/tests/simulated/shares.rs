@@ -320,5 +320,5 @@ fn only_all_shares_of_one_run_in_step_give_a_verdict() {
 fn interrupt(repeat: &mut Repeat) {
     repeat.measured_s = 20.0;
     repeat.status = Status::Partial;
-    repeat.status_reason = Some(INTERRUPTED.to_owned());
+    repeat.status_reason = Some(INTERRUPTED.to_owned().into());
 }
