@@ -92,6 +92,51 @@ fn assert_same_table(survey: &Survey, summary: &Summary, printed: &str) -> usize
     doubted
 }
 
+/// Asserts that the report's sentences on the outage and on the preset `fast` keep the doubts of
+/// their tables, and returns how many doubted values it checked.
+fn assert_same_sentences(survey: &Survey, summary: &Summary) -> usize {
+    let mut waits = values(summary, "events_ms");
+    waits.retain(|value| {
+        value.row == "both, page cache, KIP-966" && value.column.starts_with("acks=")
+    });
+    let presets = values(summary, "preset");
+    if waits.is_empty() && presets.is_empty() {
+        return 0;
+    }
+    let details = unwrapped(&terminal_summary::details(survey, summary));
+    let mut doubted = 0;
+    if summary.verdict.is_none() {
+        for Value { column, number, is_doubted, .. } in waits {
+            let is_stated = |qualifier: &str| {
+                details.contains(&format!("{column} waited {qualifier}{number} ms"))
+            };
+            let is_qualified = is_stated("roughly ") || is_stated("over ");
+            assert_eq!(
+                [is_stated(""), is_qualified],
+                [!is_doubted, is_doubted],
+                "{column}\n{details}"
+            );
+            doubted += usize::from(is_doubted);
+        }
+    }
+
+    // The report states the p50s of the two presets only as their ratio, which must have their doubts.
+    if let (Some(default), Some(fast)) =
+        (summary.findings.presets.default, summary.findings.presets.fast)
+    {
+        let ratio = fast.over(default);
+        let rate = rate_text(survey, Part::Preset);
+        let sentence =
+            format!("fsync's p50 at {rate} is {} that of the defaults", ratio.quantity("x"));
+        assert!(details.contains(&unwrapped(&sentence)), "{sentence}\n{details}");
+        for value in presets.iter().filter(|value| value.column != "ratio" && value.is_doubted) {
+            assert!(ratio.is_uncertain(), "{}\n{details}", value.column);
+            doubted += 1;
+        }
+    }
+    doubted
+}
+
 /// Asserts that the summary states no value bare that the report doubts, and returns how many
 /// doubted values it checked.
 pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
@@ -99,6 +144,7 @@ pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
     let text = unwrapped(&printed);
     let latencies = values(summary, "latency_ms");
     let mut checked = assert_same_table(survey, summary, &printed);
+    checked += assert_same_sentences(survey, summary);
 
     let deciding =
         summary.verdict.as_ref().and_then(|verdict| verdict.deciding_modes().first().copied());
