@@ -115,7 +115,7 @@ pub mod report {
 pub mod results {
     pub use crate::analysis::results::schema::{
         Cell, CellLatency, CellWarning, Counts, Factors, Latency, Rate, RecordedEnvironment,
-        Repeat, Status, Tool, Warning,
+        Repeat, Status, StatusReason, Tool, Warning,
     };
 }
 
