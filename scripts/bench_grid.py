@@ -3,9 +3,10 @@
 
 Every shape of load has acks=all and one consumer. Its sides are `fast`, the default preset, Kafka
 after its warm-up, and, in the synced modes, `fast` with the log layout that it did not choose. Kafka
-has no O_DIRECT, so it syncs with fsync where the brokers use direct-dsync.
+has no O_DIRECT, so it syncs with fsync where the brokers use direct-dsync. One Kafka cluster serves
+all shapes, and runs each of them until it gets no faster before the rounds begin.
 The sides are interleaved, and each runs once the disk is quiet. A ratio is the median over the
-rounds. It misses its target only if every round does. If Kafka's warm-up reached its time limit,
+rounds. It misses its target only if every round does. If Kafka's warm-up reached its limit,
 the ratio to Kafka may be too high, and so it is not judged unless it misses.
 A run fails if ackmark reports an error, or if its consumer has not read every record by the end.
 The table then gives the reason, and the ratios that need that side of that shape are not measured.
@@ -25,16 +26,18 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import nullcontext
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 import run_results
+import warm_kafka
 import warm_memory
 from bench_request import positive
 from rest import reports_free_pages, rest
 from rounds import MISSED, Rounds, Spread, add_calm_seconds, bounds_of
+from warm_kafka import Cluster
 
 FAST, DEFAULT, OTHER_LAYOUT, KAFKA, EARLIER = "fast", "default", "other layout", "Kafka", "earlier"
 BEST_OTHER = "best other"
@@ -46,18 +49,11 @@ GAINS_MIN = {"fsync": 2.0, "direct-dsync": 1.5}
 MANY_PARTITIONS = 200
 # The page cache that a run may fill.
 WARM_BYTES = 6 << 30
-# A result has a warning with one of these phrases if Kafka's warm-up reached its time limit. They
-# are fixed in src/analysis/results/steady.rs.
-COLD_PHRASES = ("its p50 was still not level", "its JIT compiler was still busy")
+SEGMENT_BYTES = "16MiB"
 
 
 class RunFailed(Exception):
     """A run gave no valid throughput. The argument is the reason."""
-
-
-class Rate(NamedTuple):
-    mb_per_s: float
-    is_cold_kafka: bool = False
 
 
 class Shape(NamedTuple):
@@ -89,7 +85,7 @@ SHAPES = (
 
 
 def why_failed(done: subprocess.CompletedProcess[str], out: str) -> str:
-    """Returns the exit status of `ackmark run`, with its error or that of the result in `out`."""
+    """Returns the exit status of ackmark, with its error or that of the result in `out`."""
     reasons = re.findall(r"(?m)^(?:ackmark: |(?=data is wrong: ))(.*)", done.stderr)[-1:]
     if not reasons and any(Path(out).glob("*/*/result.json")):
         result = run_results.latest(out)
@@ -106,8 +102,9 @@ def without_paths(text: str) -> str:
 class Bench:
     """Runs the sides of one shape."""
 
-    def __init__(self, options: argparse.Namespace, shape: Shape) -> None:
-        self.options, self.shape = options, shape
+    def __init__(self, options: argparse.Namespace, shape: Shape, kafka: Cluster | None) -> None:
+        self.options, self.shape, self.kafka = options, shape, kafka
+        self.is_kafka_cold = False
         # The log layout that `fast` chose, which is known after its first run.
         self.layout = ""
         # The reason for each side that has failed.
@@ -129,7 +126,7 @@ class Bench:
         shape = self.shape
         keys: dict[str, object] = {
             "name": "grid",
-            "cluster.segment_bytes": "16MiB",
+            "cluster.segment_bytes": SEGMENT_BYTES,
             "load.mode": "max",
             "load.warmup": "1s",
             "load.duration": f"{self.options.seconds}s",
@@ -145,7 +142,6 @@ class Bench:
             "matrix.record_bytes": shape.record_bytes,
         }
         if side == KAFKA:
-            keys["matrix.system"] = "kafka"
             keys["matrix.durability"] = "fsync" if shape.mode in GAINS_MIN else shape.mode
         elif side != DEFAULT:
             keys["cluster.preset"] = "fast"
@@ -154,16 +150,24 @@ class Bench:
             keys["cluster.log_layout"] = "segments" if self.layout == "journal" else "journal"
         return "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
 
-    def mb_per_s(self, side: str) -> Rate:
-        options = self.options
-        rest(options.data)
+    def command(self, side: str) -> list[str]:
+        if side != KAFKA:
+            program = self.options.earlier if side == EARLIER else self.options.ackmark
+            return [program, "run", "--no-floors", "--data", self.options.data]
+        if not self.kafka:
+            raise RunFailed("its cluster did not start")
+        return [self.options.ackmark, "drive", "--not-in-use", "--bootstrap", self.kafka.bootstrap]
+
+    def mb_per_s(self, side: str) -> float:
+        rest(self.options.data)
         with tempfile.TemporaryDirectory() as out:
             workload = Path(out, "grid.toml")
             workload.write_text(self.workload(side))
-            command = [options.earlier if side == EARLIER else options.ackmark, "run", workload]
-            command += ["--no-floors", "--data", options.data, "--out", out]
-            command += ["--kafka", options.kafka] if side == KAFKA else []
+            command = [*self.command(side), "--out", out, str(workload)]
             done = subprocess.run(command, capture_output=True, text=True, check=False)
+            if side == KAFKA and self.kafka and not self.kafka.becomes_idle():
+                print("# Kafka is still busy", file=sys.stderr, flush=True)
+                self.is_kafka_cold = True
             if done.returncode != 0:
                 print(done.stderr, end="", file=sys.stderr, flush=True)
                 raise RunFailed(why_failed(done, out))
@@ -177,10 +181,9 @@ class Bench:
             raise RunFailed("no record was acknowledged in the measured time")
         if side == FAST:
             self.layout = cell["storage"]["log_layout"]
-        is_cold = any(phrase in text for text in result["warnings"] for phrase in COLD_PHRASES)
-        return Rate(rate, is_cold)
+        return rate
 
-    def attempt(self, side: str) -> Rate | None:
+    def attempt(self, side: str) -> float | None:
         """Runs a side, unless it or `fast` has failed, after which it could give no ratio."""
         if side in self.failures or FAST in self.failures:
             return None
@@ -190,11 +193,13 @@ class Bench:
             self.failures[side] = without_paths(str(failure))
             print(f"# {self.shape.name()}, {side}: {failure}", file=sys.stderr, flush=True)
             return None
-        progress = f"{rate.mb_per_s:.0f} MB/s{', not warmed up' * rate.is_cold_kafka}"
-        print(f"# {self.shape.name()}, {side}: {progress}", file=sys.stderr, flush=True)
+        print(f"# {self.shape.name()}, {side}: {rate:.0f} MB/s", file=sys.stderr, flush=True)
         return rate
 
-    def measure(self, rounds: Rounds) -> dict[str, list[Rate]]:
+    def warm_up_kafka(self, runs_min: int) -> None:
+        self.is_kafka_cold |= not warm_kafka.warms_up(lambda: self.attempt(KAFKA) or 0, runs_min)
+
+    def measure(self, rounds: Rounds) -> dict[str, list[float]]:
         """Returns the rounds of each side that completed all of them."""
         sides = self.sides()
         runs = [partial(self.attempt, side) for side in sides]
@@ -208,27 +213,21 @@ class Comparison(NamedTuple):
     reference: str
     target: float
     ratio: Spread | None = None
-    cold_rounds: int = 0
+    is_kafka_cold: bool = False
 
     def outcome(self) -> str:
         if not self.ratio:
             return NOT_MEASURED
         outcome = self.ratio.outcome(bounds_of(self.target, at_least=True))
-        return NOT_JUDGED if self.cold_rounds and outcome != MISSED else outcome
+        return NOT_JUDGED if self.is_kafka_cold and outcome != MISSED else outcome
 
     def line(self) -> str:
         value = self.ratio.text(bounds_of(self.target, at_least=True)) if self.ratio else "-"
         line = f"  fast / {self.reference:14}{value:29} >= {self.target:<6}{self.outcome()}"
-        if self.ratio and self.cold_rounds:
-            line += f": Kafka had not warmed up in {self.cold_rounds} of {self.ratio.rounds} rounds"
-        return line
+        return f"{line}: Kafka had not warmed up" if self.is_kafka_cold else line
 
 
-def median_mb_per_s(rates: list[Rate]) -> float:
-    return statistics.median(rate.mb_per_s for rate in rates)
-
-
-def comparisons(bench: Bench, rates: dict[str, list[Rate]]) -> Iterator[Comparison]:
+def comparisons(bench: Bench, rates: dict[str, list[float]]) -> Iterator[Comparison]:
     """Yields a comparison for each target. The best other setting is unknown if one has failed."""
     for reference, candidates, target in (
         (BEST_OTHER, (DEFAULT, OTHER_LAYOUT), BEST_OTHER_MIN),
@@ -241,22 +240,23 @@ def comparisons(bench: Bench, rates: dict[str, list[Rate]]) -> Iterator[Comparis
         if not rates.keys() >= {FAST, *sides}:
             yield Comparison(reference, target)
             continue
-        best = max((rates[side] for side in sides), key=median_mb_per_s)
-        ours, theirs = ([rate.mb_per_s for rate in side] for side in (rates[FAST], best))
-        cold_rounds = sum(rate.is_cold_kafka for rate in best)
-        yield Comparison(reference, target, Spread.of_ratios(ours, theirs), cold_rounds)
+        best = max((rates[side] for side in sides), key=statistics.median)
+        is_kafka_cold = reference == KAFKA and bench.is_kafka_cold
+        yield Comparison(reference, target, Spread.of_ratios(rates[FAST], best), is_kafka_cold)
 
 
-def measure(options: argparse.Namespace) -> Iterator[str]:
+def measure(options: argparse.Namespace, kafka: Cluster | None) -> Iterator[str]:
     """Prints the table, and yields the outcome of each target."""
     if options.earlier:
         version = subprocess.check_output([options.earlier, "--version"], text=True)
         print(f"The earlier build is {version.strip()}.")
     rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
-    for shape in (shape for shape in SHAPES if shape.name() in options.only):
-        bench = Bench(options, shape)
+    for index, shape in enumerate(shape for shape in SHAPES if shape.name() in options.only):
+        bench = Bench(options, shape, kafka)
+        if options.kafka:
+            bench.warm_up_kafka(1 if index else warm_kafka.FIRST_RUNS)
         rates = bench.measure(rounds)
-        medians = {side: f"{median_mb_per_s(own):.0f}" for side, own in rates.items()}
+        medians = {side: f"{statistics.median(own):.0f}" for side, own in rates.items()}
         listed = ", ".join(f"{side} {medians.get(side, '-')}" for side in bench.sides())
         print(f"{shape.name()} ({bench.layout or 'layout unknown'}), MB/s: {listed}")
         for side, reason in bench.failures.items():
@@ -289,8 +289,15 @@ def main(arguments: Sequence[str]) -> int:
     if options.earlier and not shutil.which(options.earlier):
         parser.error(f"--earlier or ACKMARK_OLD: {options.earlier} must be an executable")
     try:
-        with warm_memory.kept(WARM_BYTES) if reports_free_pages() else nullcontext():
-            outcomes = list(measure(options))
+        with ExitStack() as stack:
+            if reports_free_pages():
+                stack.enter_context(warm_memory.kept(WARM_BYTES))
+            kafka = None
+            if options.kafka:
+                where = options.ackmark, options.kafka, options.data
+                peer = warm_kafka.started(*where, f"segment_bytes={SEGMENT_BYTES}")
+                kafka = stack.enter_context(peer)
+            outcomes = list(measure(options, kafka))
     except (OSError, subprocess.CalledProcessError) as failure:
         print(failure, file=sys.stderr)
         return 3

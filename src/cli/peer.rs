@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use clap::Args;
 
-use crate::config::workload::Workload;
+use crate::config::workload::input::Input;
+use crate::config::workload::overrides::Override;
 use crate::harness::deployment::embedded::{Cluster, Plan};
 use crate::harness::deployment::kafka::Jars;
 use crate::harness::deployment::member::Member;
@@ -18,8 +19,10 @@ use super::signals;
 
 /// The interval between checks whether a node has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The workload that configures the cluster. It sets only a name, so every setting has its default.
-const SETTINGS: &str = "name = \"peer\"";
+/// The workload that configures the cluster. Naming the system has the settings checked against
+/// Kafka, and would size the heap to the host, so the heap is set too.
+const SETTINGS: &str =
+    "name = 'peer'\nmatrix.system = 'kafka'\ncluster.kafka_heap_bytes = '256MiB'";
 
 /// Run a local Apache Kafka cluster until Ctrl-C: a controller and three brokers, with eligible
 /// leader replicas
@@ -33,14 +36,22 @@ pub struct PeerArguments {
     /// Directory of Apache Kafka's jars and their dependencies
     #[arg(long, value_name = "DIR", default_value = "target/kafka")]
     kafka: PathBuf,
+    /// Set a key of a workload's cluster table, such as kafka_heap_bytes=2GiB; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = cluster_key)]
+    set: Vec<Override>,
+}
+
+/// Parses `KEY=VALUE` as a key of the cluster table, which is the only one that Kafka's nodes read.
+fn cluster_key(text: &str) -> Result<Override, &'static str> {
+    format!("cluster.{}", text.strip_prefix("cluster.").unwrap_or(text)).parse()
 }
 
 /// Runs `ackmark peer`.
 pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     let stop = signals::stop_flag()?;
-    let workload =
-        Workload::from_text(Path::new("peer"), SETTINGS).map_err(|error| Failure::usage(&error))?;
+    let settings = Input::of_text("peer", SETTINGS).read(&arguments.set);
+    let (workload, _) = settings.map_err(|error| Failure::usage(&error))?;
     let jars = super::fetch_kafka::jars(&arguments.kafka)?;
     let id = uuid::Uuid::new_v4().to_string();
     let folder = RunFolder::create(&data, &id).map_err(|error| Failure::usage(&error))?;

@@ -52,9 +52,14 @@ impl Input {
         }
     }
 
+    /// Takes `text` as the workload, which errors call `name`.
+    pub(crate) fn of_text(name: &str, text: &str) -> Input {
+        Input { file: name.into(), text: text.to_owned(), remainder: None }
+    }
+
     pub(crate) fn shipped(name: &str) -> Result<Input, InputError> {
         let shipped = Shipped::find(name).ok_or_else(|| InputError::Unknown(name.into()))?;
-        Ok(Input { file: name.into(), text: shipped.text.to_owned(), remainder: None })
+        Ok(Input::of_text(name, shipped.text))
     }
 
     /// Parses the workload with `overrides` applied in order. Also returns the equivalent TOML
