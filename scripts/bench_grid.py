@@ -50,6 +50,8 @@ MANY_PARTITIONS = 200
 # The page cache that a run may fill.
 WARM_BYTES = 6 << 30
 SEGMENT_BYTES = "16MiB"
+# ackmark's brokers create a log's files at its first record, and the warm-up must outlast that.
+WARM_UP_MS, WARM_UP_MS_PER_PARTITION = 1000, 4
 
 
 class RunFailed(Exception):
@@ -128,7 +130,7 @@ class Bench:
             "name": "grid",
             "cluster.segment_bytes": SEGMENT_BYTES,
             "load.mode": "max",
-            "load.warmup": "1s",
+            "load.warmup": f"{WARM_UP_MS + WARM_UP_MS_PER_PARTITION * shape.partitions}ms",
             "load.duration": f"{self.options.seconds}s",
             "load.repeats": 1,
             "load.connections": 4,

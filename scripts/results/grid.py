@@ -67,7 +67,7 @@ def answer(output: str) -> str:
 
 
 def footnote(output: str) -> str:
-    return f"† {COLD} in at least one round, so only a miss is judged.\n\n" if COLD in output else ""
+    return f"† {COLD}, so only a miss is judged.\n\n" if COLD in output else ""
 
 
 def beside_kafka(output: str) -> str | None:
@@ -84,5 +84,5 @@ def beside_kafka(output: str) -> str | None:
         f"of {batch_kib} KiB."
     )
     if cold := sum(COLD in figure.detail for figure in figures):
-        text += f" In {cold} of those shapes, Kafka did not always finish its warm-up."
+        text += f" In {cold} of those shapes, Kafka did not finish its warm-up."
     return f"{text}\n"

@@ -20,8 +20,7 @@ VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
 SHARDS = "experiments/shards"
 GRID = "experiments/grid"
-# Kafka starts and warms up in 36 runs of about 200 s, and the other 105 runs take about 10 s each.
-GRID_SECONDS = 36 * 200 + 105 * 10
+GRID_SECONDS = 2700
 # A quick run has only one shape, because Kafka warms up for each.
 QUICK_GRID = ("--seconds=1", "--only=fsync-3-sticky-100B-16KiB")
 PROFILE = "experiments/profile-stream"

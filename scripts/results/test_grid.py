@@ -23,7 +23,9 @@ from stored import OUTPUT, ROOT
 from test_results import script
 
 BENCH = script("bench_grid.py")
-Rate, RunFailed = BENCH["Rate"], BENCH["RunFailed"]
+RunFailed, WARM_KAFKA = BENCH["RunFailed"], BENCH["warm_kafka"]
+WARMS_UP = WARM_KAFKA.warms_up
+KAFKA = WARM_KAFKA.Cluster("127.0.0.1:1", [])
 MANY, CACHED = "fsync-500-keyed-1024B-16KiB", "page-cache-3-sticky-1024B-256KiB"
 SPEEDS = {"fast": 400, "default": 200, "other layout": 320, "Kafka": 100, "earlier": 160}
 # Returns the rate of a shape and a side in the given round, or None for the rate in SPEEDS.
@@ -38,6 +40,9 @@ class Grid(unittest.TestCase):
         self.enterContext(patch.dict(BENCH["main"].__globals__, quiet))
         self.enterContext(patch.object(BENCH["Rounds"], "is_calm", return_value=True))
         self.enterContext(patch.dict(os.environ, KAFKA="/jars", ACKMARK_OLD=sys.executable))
+        peer = contextlib.nullcontext(KAFKA)
+        self.enterContext(patch.object(WARM_KAFKA, "started", return_value=peer))
+        self.warms_up = self.enterContext(patch.object(WARM_KAFKA, "warms_up", return_value=True))
         self.runs: collections.Counter[tuple[str, str]] = collections.Counter()
 
     def run_grid(self, stub: Stub, *arguments: str) -> tuple[int, str]:
@@ -46,7 +51,7 @@ class Grid(unittest.TestCase):
         def mb_per_s(bench: Any, side: str) -> Any:
             key = bench.shape.name(), side
             self.runs[key] += 1
-            return stub(*key, self.runs[key]) or Rate(SPEEDS[side])
+            return stub(*key, self.runs[key]) or SPEEDS[side]
 
         with (
             patch.object(BENCH["Bench"], "mb_per_s", mb_per_s),
@@ -83,7 +88,7 @@ class Grid(unittest.TestCase):
 
     def test_only_a_whole_range_misses(self) -> None:
         def stub(_: str, side: str, number: int) -> Any:
-            return {"Kafka": Rate(50 + 50 * number), "earlier": Rate(250)}.get(side)
+            return {"Kafka": 50 + 50 * number, "earlier": 250}.get(side)
 
         status, output = self.run_grid(stub, "--only", MANY)
         self.assertEqual(status, 1)
@@ -117,11 +122,12 @@ class Grid(unittest.TestCase):
         self.assertEqual(self.run_grid(stub, "--only", MANY)[0], 3)
 
     def test_a_cold_kafka_is_named_and_can_only_cause_a_miss(self) -> None:
-        def stub(shape: str, side: str, number: int) -> Any:
-            return Rate(200 if shape == MANY else 100, number == 1) if side == "Kafka" else None
+        def stub(shape: str, side: str, _: int) -> Any:
+            return 200 if (shape, side) == (MANY, "Kafka") else None
 
+        self.warms_up.return_value = False
         _, output = self.run_grid(stub, "--only", MANY, CACHED)
-        self.assertIn("not judged: Kafka had not warmed up in 1 of 3 rounds\n", output)
+        self.assertIn("not judged: Kafka had not warmed up\n", output)
         self.assertEqual(self.row(output, CACHED)[2], "4.00 (4.00-4.00)†")
         self.assertEqual(self.row(output, MANY)[2], "2.00 (2.00-2.00)† **MISSED**")
         self.assertIn("\n† Kafka had not warmed up", self.page("docs/findings/performance.md"))
@@ -131,14 +137,15 @@ class Grid(unittest.TestCase):
         def stub(shape: str, side: str, _: int) -> Any:
             if (shape, side) == (MANY, "earlier"):
                 raise RunFailed("no space")
-            return Rate(100) if side == "fast" else Rate(200, side == "Kafka")
+            return 100 if side == "fast" else 200
 
+        self.warms_up.return_value = False
         self.run_grid(stub)
         section = self.page("docs/findings/performance.md").split("\n## ")[1]
         self.assertEqual(section.count("**MISSED**"), 25)
         self.assertLess(len(f"## {section}".split()), 450)
 
-    def run_kafka(self, status: int, stderr: str, read: int | None, *warnings: str) -> Any:
+    def run_kafka(self, status: int, stderr: str, read: int | None, is_idle: bool = True) -> Any:
         """Runs a mock of ackmark, which stores a result unless `read` is None."""
         cell = {
             "counts": {"acknowledged_records": 9, "consumed_records": read},
@@ -146,7 +153,7 @@ class Grid(unittest.TestCase):
             "status_reason": "a broker ended" if status else None,
             "errors": {},
         }
-        result = {"tool": {"build": "release"}, "warnings": warnings, "cells": [cell]}
+        result = {"tool": {"build": "release"}, "cells": [cell]}
 
         def run(command: list[str], **_: object) -> subprocess.CompletedProcess[str]:
             if read is not None:
@@ -156,15 +163,21 @@ class Grid(unittest.TestCase):
             return subprocess.CompletedProcess(command, status, "", stderr)
 
         options = argparse.Namespace(ackmark="ackmark", data=".", kafka="jars", seconds=1)
-        with patch("subprocess.run", run):
-            return BENCH["Bench"](options, BENCH["SHAPES"][0]).mb_per_s("Kafka")
+        bench = BENCH["Bench"](options, BENCH["SHAPES"][0], KAFKA)
+        idle = patch.object(WARM_KAFKA.Cluster, "becomes_idle", return_value=is_idle)
+        with patch("subprocess.run", run), idle:
+            return bench.mb_per_s("Kafka"), bench.is_kafka_cold
 
-    def test_a_result_says_whether_kafka_had_warmed_up(self) -> None:
-        self.assertEqual(self.run_kafka(0, "", 9, "virtual machine"), Rate(5, False))
-        source = (ROOT / "src/analysis/results/steady.rs").read_text()
-        for phrase in BENCH["COLD_PHRASES"]:
-            self.assertIn(f'"{phrase}"', source)
-            self.assertEqual(self.run_kafka(0, "", 9, f"kafka: {phrase}"), Rate(5, True))
+    def test_kafka_is_cold_if_it_stays_busy_after_a_run(self) -> None:
+        self.assertEqual(self.run_kafka(0, "", 9), (5, False))
+        self.assertEqual(self.run_kafka(0, "", 9, is_idle=False), (5, True))
+
+    def test_kafka_is_warm_once_a_run_gains_little_over_the_best_one(self) -> None:
+        rates = iter([10, 10, 50, 20, 60, 65, 999])
+        self.assertTrue(WARMS_UP(lambda: next(rates), 4))
+        self.assertEqual(list(rates), [999])
+        rising = (2**run for run in range(99))
+        self.assertFalse(WARMS_UP(lambda: next(rising), 1))
 
     def test_a_failed_run_has_a_reason(self) -> None:
         for status, stderr, read, reason in [
