@@ -16,6 +16,20 @@ fn ackmark(folder: &Path, arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
+fn a_peer_takes_only_valid_keys_of_the_cluster_table() {
+    let folder = tempfile::tempdir().unwrap();
+    for (setting, words) in [
+        ("kafka_heap_bytes=2GiB", "`ackmark fetch-kafka`"),
+        ("cluster.kafka_heap_bytes=2GiB", "`ackmark fetch-kafka`"),
+        ("kafka_heap_bytes=1", "kafka_heap_bytes"),
+        ("duration=1s", "belongs in [load]"),
+    ] {
+        let (status, text) = ackmark(folder.path(), &["peer", "--set", setting]);
+        assert!(status == Some(2) && text.contains(words), "{setting}: {text}");
+    }
+}
+
+#[test]
 fn a_failed_download_leaves_no_kafka_and_a_complete_one_is_not_repeated() {
     let folder = tempfile::tempdir().unwrap();
     let (folder, fetch) = (folder.path(), ["fetch-kafka"]);

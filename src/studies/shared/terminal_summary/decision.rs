@@ -20,8 +20,7 @@ pub(super) fn blocks(survey: &Survey, findings: &Findings) -> Vec<Block> {
     let of_all = at_each_load(survey, findings, Acks::All.into())
         .map(|times| format!("fsync adds {times} to the p50 of acks=all."));
     let of_leader = of_all.as_ref().and_then(|_| added_to_leader(findings));
-    let of_throughput =
-        throughput(survey, findings).map(|costs| format!("fsync costs acks=all {costs}."));
+    let of_throughput = throughput(survey, findings);
     let mut sentences =
         [of_all, of_leader, of_throughput, direct(survey, findings)].into_iter().flatten();
     let headline = sentences.next().map(Block::Headline);
@@ -83,12 +82,17 @@ fn rough_percent(fraction: f64, is_rough: bool) -> String {
     format!("{}{:.0} %", if is_rough { "roughly " } else { "" }, 100.0 * fraction)
 }
 
-/// Lists the part of the throughput that fsync costs in each scenario.
+/// Says what part of the throughput fsync costs in each scenario.
 fn throughput(survey: &Survey, findings: &Findings) -> Option<String> {
-    let costs = Scenario::UNTUNED
+    let costs: Vec<_> = Scenario::UNTUNED
         .into_iter()
-        .filter_map(|scenario| Some((scenario, findings.throughput_cost(scenario)?)));
-    joined(costs.enumerate().map(|(index, (scenario, cost))| {
+        .filter_map(|scenario| Some((scenario, findings.throughput_cost(scenario)?)))
+        .collect();
+    costs.first()?;
+    if costs.iter().all(|(_, cost)| *cost == ThroughputCost::Undecided) {
+        return Some("fsync's cost in throughput is undecided.".to_owned());
+    }
+    let parts = joined(costs.into_iter().enumerate().map(|(index, (scenario, cost))| {
         let part = match cost {
             ThroughputCost::Lost { fraction, is_rough } => rough_percent(fraction, is_rough),
             ThroughputCost::AtMost(fraction) => format!("at most {} %", (100.0 * fraction).ceil()),
@@ -97,7 +101,8 @@ fn throughput(survey: &Survey, findings: &Findings) -> Option<String> {
         };
         let whole = if index == 0 { " of its throughput" } else { "" };
         format!("{part}{whole} with {}", partitions(survey, scenario))
-    }))
+    }))?;
+    Some(format!("fsync costs acks=all {parts}."))
 }
 
 /// Says whether `O_DIRECT` is cheaper than fsync, by its largest gain and its largest loss.

@@ -29,11 +29,12 @@ pub(super) enum Cut {
     Cpus,
     PlainWrites,
     LimitEvidence,
-    Unusual,
     Drive,
     Untested,
     /// The table's rows for `acks=1`.
     LeaderRows,
+    /// The machine's unusual settings, which can be the cause of a difference between the modes.
+    Unusual,
     /// All but the first of the warnings under each label.
     FurtherWarnings,
     Limit,
@@ -48,10 +49,10 @@ impl Cut {
         Cut::Cpus,
         Cut::PlainWrites,
         Cut::LimitEvidence,
-        Cut::Unusual,
         Cut::Drive,
         Cut::Untested,
         Cut::LeaderRows,
+        Cut::Unusual,
         Cut::FurtherWarnings,
         Cut::Limit,
         Cut::Disk,

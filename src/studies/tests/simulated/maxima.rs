@@ -217,6 +217,22 @@ fn what_does_not_fit_the_summary_is_in_the_report() {
 }
 
 #[test]
+fn a_full_summary_still_names_what_slowed_the_page_cache() {
+    let mut survey = default_survey(local_disk());
+    for result in &mut survey.results {
+        result.environment.cpu.hypervisor = true.into();
+        result.environment.free_page_reporting = true.into();
+    }
+    for part in [Part::PeakSynced, Part::KeyedSynced] {
+        scale(&mut survey, part, &[0.3, 2.5, 2.0]);
+    }
+    let summary = unwrapped(&printed_summary(&survey));
+    assert!(summary.contains("fsync's cost in throughput is undecided."), "{summary}");
+    assert!(summary.contains("takes free memory back"), "{summary}");
+    assert!(!summary.contains("copies of the load"), "{summary}");
+}
+
+#[test]
 fn the_longest_summary_keeps_to_its_lines_and_loses_no_kind_of_warning() {
     let mut survey = Case::new(local_disk(), None).with("--budget 10m").run().unwrap().survey;
     scale(&mut survey, Part::PeakSynced, &[0.3, 0.9, 0.6]);
