@@ -4,7 +4,8 @@
 Every shape of load has acks=all and one consumer. Its sides are `fast`, the default preset, Kafka
 after its warm-up, and, in the synced modes, `fast` with the log layout that it did not choose. Kafka
 has no O_DIRECT, so it syncs with fsync where the brokers use direct-dsync. One Kafka cluster serves
-all shapes, and runs each of them until it gets no faster before the rounds begin.
+all shapes. It runs each of them until its JIT compilers have little to do before the rounds begin,
+and is suspended while the other sides run.
 The sides are interleaved, and each runs once the disk is quiet. A ratio is the median over the
 rounds. It misses its target only if every round does. If Kafka's warm-up reached its limit,
 the ratio to Kafka may be too high, and so it is not judged unless it misses.
@@ -26,11 +27,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+import memory_drive
 import run_results
 import warm_kafka
 import warm_memory
@@ -47,11 +49,14 @@ KAFKA_RATIO_MIN = 3.0
 # The gain over an earlier build's `fast` that is expected from MANY_PARTITIONS on.
 GAINS_MIN = {"fsync": 2.0, "direct-dsync": 1.5}
 MANY_PARTITIONS = 200
-# The page cache that a run may fill.
-WARM_BYTES = 6 << 30
+# Twice the page cache that a run may fill, since only half of the warm memory can hold large folios.
+WARM_BYTES = 10 << 30
 SEGMENT_BYTES = "16MiB"
 # ackmark's brokers create a log's files at its first record, and the warm-up must outlast that.
-WARM_UP_MS, WARM_UP_MS_PER_PARTITION = 1000, 4
+# Kafka's followers take longer still until they fetch all partitions of a new topic.
+WARM_UP_MS, WARM_UP_MS_PER_PARTITION, KAFKA_WARM_UP_MS_PER_PARTITION = 1000, 4, 20
+# The most runs that warm Kafka up: at its start, and before each shape.
+FIRST_RUNS_MAX, SHAPE_RUNS_MAX = 8, 4
 
 
 class RunFailed(Exception):
@@ -84,6 +89,9 @@ SHAPES = (
     Shape("direct-dsync", 48, "sticky", 1024, 256),
     Shape("direct-dsync", 500, "key-random", 1024, 16),
 )
+# The JVMs compile a method after a number of calls, so small requests warm them up soonest.
+FIRST_LOAD = Shape("page-cache", 3, "key-random", 100, 2)
+FIRST_RUN_S = 40
 
 
 def why_failed(done: subprocess.CompletedProcess[str], out: str) -> str:
@@ -126,12 +134,17 @@ class Bench:
 
     def workload(self, side: str) -> str:
         shape = self.shape
+        per_partition_ms = (
+            KAFKA_WARM_UP_MS_PER_PARTITION if side == KAFKA else WARM_UP_MS_PER_PARTITION
+        )
+        warm_up_ms = WARM_UP_MS + per_partition_ms * shape.partitions
         keys: dict[str, object] = {
             "name": "grid",
             "cluster.segment_bytes": SEGMENT_BYTES,
             "load.mode": "max",
-            "load.warmup": f"{WARM_UP_MS + WARM_UP_MS_PER_PARTITION * shape.partitions}ms",
-            "load.duration": f"{self.options.seconds}s",
+            "load.warmup": f"{warm_up_ms}ms",
+            # A workload's warm-up must not be longer than its measured time.
+            "load.duration": f"{max(1000 * self.options.seconds, warm_up_ms)}ms",
             "load.repeats": 1,
             "load.connections": 4,
             "load.in_flight_max": 5,
@@ -166,10 +179,8 @@ class Bench:
             workload = Path(out, "grid.toml")
             workload.write_text(self.workload(side))
             command = [*self.command(side), "--out", out, str(workload)]
-            done = subprocess.run(command, capture_output=True, text=True, check=False)
-            if side == KAFKA and self.kafka and not self.kafka.becomes_idle():
-                print("# Kafka is still busy", file=sys.stderr, flush=True)
-                self.is_kafka_cold = True
+            with self.kafka.resumed() if self.kafka and side == KAFKA else nullcontext():
+                done = subprocess.run(command, capture_output=True, text=True, check=False)
             if done.returncode != 0:
                 print(done.stderr, end="", file=sys.stderr, flush=True)
                 raise RunFailed(why_failed(done, out))
@@ -198,8 +209,9 @@ class Bench:
         print(f"# {self.shape.name()}, {side}: {rate:.0f} MB/s", file=sys.stderr, flush=True)
         return rate
 
-    def warm_up_kafka(self, runs_min: int) -> None:
-        self.is_kafka_cold |= not warm_kafka.warms_up(lambda: self.attempt(KAFKA) or 0, runs_min)
+    def warm_up_kafka(self, runs_max: int) -> None:
+        if self.kafka:
+            self.is_kafka_cold = not self.kafka.warms_up(partial(self.attempt, KAFKA), runs_max)
 
     def measure(self, rounds: Rounds) -> dict[str, list[float]]:
         """Returns the rounds of each side that completed all of them."""
@@ -253,10 +265,9 @@ def measure(options: argparse.Namespace, kafka: Cluster | None) -> Iterator[str]
         version = subprocess.check_output([options.earlier, "--version"], text=True)
         print(f"The earlier build is {version.strip()}.")
     rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
-    for index, shape in enumerate(shape for shape in SHAPES if shape.name() in options.only):
+    for shape in (shape for shape in SHAPES if shape.name() in options.only):
         bench = Bench(options, shape, kafka)
-        if options.kafka:
-            bench.warm_up_kafka(1 if index else warm_kafka.FIRST_RUNS)
+        bench.warm_up_kafka(SHAPE_RUNS_MAX)
         rates = bench.measure(rounds)
         medians = {side: f"{statistics.median(own):.0f}" for side, own in rates.items()}
         listed = ", ".join(f"{side} {medians.get(side, '-')}" for side in bench.sides())
@@ -292,13 +303,17 @@ def main(arguments: Sequence[str]) -> int:
         parser.error(f"--earlier or ACKMARK_OLD: {options.earlier} must be an executable")
     try:
         with ExitStack() as stack:
-            if reports_free_pages():
-                stack.enter_context(warm_memory.kept(WARM_BYTES))
             kafka = None
             if options.kafka:
                 where = options.ackmark, options.kafka, options.data
                 peer = warm_kafka.started(*where, f"segment_bytes={SEGMENT_BYTES}")
                 kafka = stack.enter_context(peer)
+                longer = argparse.Namespace(**vars(options) | {"seconds": FIRST_RUN_S})
+                Bench(longer, FIRST_LOAD, kafka).warm_up_kafka(FIRST_RUNS_MAX)
+            # This comes last, because Kafka's growing heaps would use the warm memory up.
+            if reports_free_pages():
+                spare_bytes = memory_drive.available_bytes() * 2 // 3
+                stack.enter_context(warm_memory.kept(min(WARM_BYTES, spare_bytes)))
             outcomes = list(measure(options, kafka))
     except (OSError, subprocess.CalledProcessError) as failure:
         print(failure, file=sys.stderr)

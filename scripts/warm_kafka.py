@@ -1,11 +1,12 @@
-"""One Apache Kafka cluster that stays warm for a whole benchmark, and idle between its loads."""
+"""One Apache Kafka cluster that stays warm for a whole benchmark, and is suspended between loads."""
 
 import os
 import re
+import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -16,35 +17,67 @@ SETTINGS = (
     # By default, the followers would need a topic's first second to begin fetching it.
     "replica_fetch_wait_max=100ms",
     "replica_fetch_backoff=50ms",
+    # The brokers' sessions must outlast a suspension.
+    "session_timeout=30m",
 )
+# The common part of the names of HotSpot's compiler threads, as the kernel truncates them.
+COMPILER_THREADS = " CompilerThre"
+# A load is warm if the JIT compilers take at most this fraction of the nodes' CPU time under it.
+COMPILING_FRACTION_MAX = 0.1
 # The nodes are idle while they together use less than this fraction of one CPU.
-IDLE_CPU_FRACTION = 0.1
-IDLE_WINDOW_S = 1.0
-IDLE_WAIT_S_MAX = 120
-# A load is warm once a run is at most this many times as fast as the best run before it.
-GAIN_MAX = 1.1
-WARM_UP_RUNS_MAX = 8
-# The JVMs compile most of their code in the first loads, so these never count as warm.
-FIRST_RUNS = 6
+IDLE_CPU_FRACTION = 0.3
+# This exceeds the delay after which a deleted topic's files are removed.
+IDLE_WINDOW_S = 1.5
+IDLE_WAIT_S_MAX = 60
+
+
+def cpu_s(stat_files: Iterable[Path], name: str = "") -> float:
+    """Returns the sum of utime and stime (see proc_pid_stat(5)) of the tasks with `name` in theirs."""
+    ticks = 0
+    for file in stat_files:
+        # A thread may end after it was listed.
+        with suppress(FileNotFoundError, ProcessLookupError):
+            head, _, fields = file.read_text().rpartition(")")
+            ticks += sum(map(int, fields.split()[11:13])) if name in head else 0
+    return ticks / os.sysconf("SC_CLK_TCK")
 
 
 class Cluster(NamedTuple):
     bootstrap: str
     pids: list[int]
 
-    def cpu_s(self) -> float:
-        """Returns the nodes' CPU time, which is the sum of utime and stime in proc_pid_stat(5)."""
-        stats = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2] for pid in self.pids)
-        ticks = sum(int(field) for stat in stats for field in stat.split()[11:13])
-        return ticks / os.sysconf("SC_CLK_TCK")
+    def used_s(self) -> float:
+        return cpu_s(Path(f"/proc/{pid}/stat") for pid in self.pids)
 
-    def becomes_idle(self) -> bool:
-        """Waits until the JIT compilers have no backlog and the deleted topics are removed."""
+    def compiling_s(self) -> float:
+        threads = (file for pid in self.pids for file in Path(f"/proc/{pid}").glob("task/*/stat"))
+        return cpu_s(threads, COMPILER_THREADS)
+
+    def send(self, number: signal.Signals) -> None:
+        for pid in self.pids:
+            # If a node has ended, the next load fails.
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+
+    @contextmanager
+    def resumed(self) -> Iterator[None]:
+        """Lets the nodes run, and afterwards finish compiling and remove the deleted topics."""
+        self.send(signal.SIGCONT)
+        yield
         deadline = time.monotonic() + IDLE_WAIT_S_MAX
         while time.monotonic() < deadline:
-            before = self.cpu_s()
+            before = self.used_s()
             time.sleep(IDLE_WINDOW_S)
-            if self.cpu_s() - before < IDLE_CPU_FRACTION * IDLE_WINDOW_S:
+            if self.used_s() - before < IDLE_CPU_FRACTION * IDLE_WINDOW_S:
+                break
+        self.send(signal.SIGSTOP)
+
+    def warms_up(self, load: Callable[[], object], runs_max: int) -> bool:
+        """Repeats `load` until the JIT compilers have little to do. Returns whether they did."""
+        for _ in range(runs_max):
+            used_s, compiling_s = self.used_s(), self.compiling_s()
+            load()
+            if self.compiling_s() - compiling_s <= COMPILING_FRACTION_MAX * (self.used_s() - used_s):
                 return True
         return False
 
@@ -55,8 +88,9 @@ def started(ackmark: str, jars: str, data: str, *settings: str) -> Iterator[Clus
     command = [ackmark, "peer", "--data", data, "--kafka", jars]
     command += [f"--set={setting}" for setting in (*SETTINGS, *settings)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as peer:
+        pids: list[int] = []
+        cluster = None
         try:
-            pids, cluster = [], None
             for line in peer.stdout or []:
                 pids += map(int, re.findall(r" pid (\d+)$", line))
                 if ready := re.search(r"--bootstrap (\S+);", line):
@@ -64,14 +98,6 @@ def started(ackmark: str, jars: str, data: str, *settings: str) -> Iterator[Clus
                     break
             yield cluster
         finally:
+            if cluster:
+                cluster.send(signal.SIGCONT)
             peer.terminate()
-
-
-def warms_up(run: Callable[[], float], runs_min: int) -> bool:
-    """Repeats `run`, which returns a throughput, until it gains no more. Returns whether it did."""
-    rates = [run() for _ in range(runs_min)]
-    for _ in range(WARM_UP_RUNS_MAX):
-        rates.append(run())
-        if rates[-1] <= GAIN_MAX * max(rates[:-1]):
-            return True
-    return False

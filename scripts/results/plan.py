@@ -20,7 +20,9 @@ VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
 SHARDS = "experiments/shards"
 GRID = "experiments/grid"
-GRID_SECONDS = 2700
+GRID_SECONDS = 3300
+# Each of the twelve shapes may wait for a calm host, so the wait is shorter than the default.
+GRID_COMMAND = ("scripts/bench_grid.py", "--calm-seconds=30")
 # A quick run has only one shape, because Kafka warms up for each.
 QUICK_GRID = ("--seconds=1", "--only=fsync-3-sticky-100B-16KiB")
 PROFILE = "experiments/profile-stream"
@@ -162,7 +164,7 @@ def steps() -> list[Step]:
         Step(PROFILE, 200, command=("scripts/profile_stream.py",), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
         Step(SHARDS, 420, command=("scripts/bench_shards.py",), only_when_named=True),
-        Step(GRID, GRID_SECONDS, command=("scripts/bench_grid.py",), only_when_named=True),
+        Step(GRID, GRID_SECONDS, command=GRID_COMMAND, only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)

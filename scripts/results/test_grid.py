@@ -13,7 +13,7 @@ import unittest
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import doc_tables
 import grid
@@ -24,7 +24,7 @@ from test_results import script
 
 BENCH = script("bench_grid.py")
 RunFailed, WARM_KAFKA = BENCH["RunFailed"], BENCH["warm_kafka"]
-WARMS_UP = WARM_KAFKA.warms_up
+WARMS_UP = WARM_KAFKA.Cluster.warms_up
 KAFKA = WARM_KAFKA.Cluster("127.0.0.1:1", [])
 MANY, CACHED = "fsync-500-keyed-1024B-16KiB", "page-cache-3-sticky-1024B-256KiB"
 SPEEDS = {"fast": 400, "default": 200, "other layout": 320, "Kafka": 100, "earlier": 160}
@@ -42,7 +42,8 @@ class Grid(unittest.TestCase):
         self.enterContext(patch.dict(os.environ, KAFKA="/jars", ACKMARK_OLD=sys.executable))
         peer = contextlib.nullcontext(KAFKA)
         self.enterContext(patch.object(WARM_KAFKA, "started", return_value=peer))
-        self.warms_up = self.enterContext(patch.object(WARM_KAFKA, "warms_up", return_value=True))
+        warm = patch.object(WARM_KAFKA.Cluster, "warms_up", return_value=True)
+        self.warms_up = self.enterContext(warm)
         self.runs: collections.Counter[tuple[str, str]] = collections.Counter()
 
     def run_grid(self, stub: Stub, *arguments: str) -> tuple[int, str]:
@@ -145,7 +146,7 @@ class Grid(unittest.TestCase):
         self.assertEqual(section.count("**MISSED**"), 25)
         self.assertLess(len(f"## {section}".split()), 450)
 
-    def run_kafka(self, status: int, stderr: str, read: int | None, is_idle: bool = True) -> Any:
+    def run_kafka(self, status: int, stderr: str, read: int | None) -> Any:
         """Runs a mock of ackmark, which stores a result unless `read` is None."""
         cell = {
             "counts": {"acknowledged_records": 9, "consumed_records": read},
@@ -164,20 +165,23 @@ class Grid(unittest.TestCase):
 
         options = argparse.Namespace(ackmark="ackmark", data=".", kafka="jars", seconds=1)
         bench = BENCH["Bench"](options, BENCH["SHAPES"][0], KAFKA)
-        idle = patch.object(WARM_KAFKA.Cluster, "becomes_idle", return_value=is_idle)
-        with patch("subprocess.run", run), idle:
-            return bench.mb_per_s("Kafka"), bench.is_kafka_cold
+        with patch("subprocess.run", run), patch("time.sleep"):
+            return bench.mb_per_s("Kafka")
 
-    def test_kafka_is_cold_if_it_stays_busy_after_a_run(self) -> None:
-        self.assertEqual(self.run_kafka(0, "", 9), (5, False))
-        self.assertEqual(self.run_kafka(0, "", 9, is_idle=False), (5, True))
+    def test_kafka_runs_only_during_its_own_loads(self) -> None:
+        with patch.object(WARM_KAFKA.Cluster, "send") as send:
+            self.assertEqual(self.run_kafka(0, "", 9), 5)
+        self.assertEqual([call.args[0].name for call in send.mock_calls], ["SIGCONT", "SIGSTOP"])
 
-    def test_kafka_is_warm_once_a_run_gains_little_over_the_best_one(self) -> None:
-        rates = iter([10, 10, 50, 20, 60, 65, 999])
-        self.assertTrue(WARMS_UP(lambda: next(rates), 4))
-        self.assertEqual(list(rates), [999])
-        rising = (2**run for run in range(99))
-        self.assertFalse(WARMS_UP(lambda: next(rising), 1))
+    def test_kafka_is_warm_once_a_load_causes_little_compiling(self) -> None:
+        def warms_up(compiling_s: list[float]) -> tuple[bool, int]:
+            """Each load takes 10 s of CPU time. Also returns the number of loads."""
+            done: list[float] = []
+            cluster = Mock(used_s=lambda: 10 * len(done), compiling_s=lambda: sum(done))
+            return WARMS_UP(cluster, lambda: done.append(compiling_s.pop(0)), 3), len(done)
+
+        self.assertEqual(warms_up([4, 0.9, 0]), (True, 2))
+        self.assertEqual(warms_up([4, 2, 1.1, 0]), (False, 3))
 
     def test_a_failed_run_has_a_reason(self) -> None:
         for status, stderr, read, reason in [
