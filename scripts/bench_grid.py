@@ -14,7 +14,7 @@ The table then gives the reason, and the ratios that need that side of that shap
 Use a release build on an idle machine. ACKMARK, ACKMARK_OLD, DATA and KAFKA set the defaults of
 --ackmark, --earlier, --data and --kafka.
 Exit status: 0 if no target is missed and no run fails, 1 otherwise, 2 for bad arguments, 3 if
-nothing could be measured or the data directory cannot be used.
+nothing could be measured, Kafka does not start or the data directory cannot be used.
 """
 
 import argparse
@@ -55,8 +55,8 @@ SEGMENT_BYTES = "16MiB"
 # ackmark's brokers create a log's files at its first record, and the warm-up must outlast that.
 # Kafka's followers take longer still until they fetch all partitions of a new topic.
 WARM_UP_MS, WARM_UP_MS_PER_PARTITION, KAFKA_WARM_UP_MS_PER_PARTITION = 1000, 4, 20
-# The most runs that warm Kafka up: at its start, and before each shape.
-FIRST_RUNS_MAX, SHAPE_RUNS_MAX = 8, 4
+# The seconds and the greatest number of the runs that warm Kafka up, at its start and for each shape.
+FIRST_WARM_UP, SHAPE_WARM_UP = (40, 7), (10, 3)
 
 
 class RunFailed(Exception):
@@ -91,7 +91,6 @@ SHAPES = (
 )
 # The JVMs compile a method after a number of calls, so small requests warm them up soonest.
 FIRST_LOAD = Shape("page-cache", 3, "key-random", 100, 2)
-FIRST_RUN_S = 40
 
 
 def why_failed(done: subprocess.CompletedProcess[str], out: str) -> str:
@@ -169,8 +168,7 @@ class Bench:
         if side != KAFKA:
             program = self.options.earlier if side == EARLIER else self.options.ackmark
             return [program, "run", "--no-floors", "--data", self.options.data]
-        if not self.kafka:
-            raise RunFailed("its cluster did not start")
+        assert self.kafka, "Kafka is a side only if it runs"
         return [self.options.ackmark, "drive", "--not-in-use", "--bootstrap", self.kafka.bootstrap]
 
     def mb_per_s(self, side: str) -> float:
@@ -209,9 +207,15 @@ class Bench:
         print(f"# {self.shape.name()}, {side}: {rate:.0f} MB/s", file=sys.stderr, flush=True)
         return rate
 
-    def warm_up_kafka(self, runs_max: int) -> None:
+    def warm_up_kafka(self, seconds: int, runs_max: int) -> None:
+        """Gives Kafka this shape's load. A run that fails, as a cold one may, does not count."""
+        longer = argparse.Namespace(**vars(self.options) | {"seconds": seconds})
+
+        def load() -> bool:
+            return Bench(longer, self.shape, self.kafka).attempt(KAFKA) is not None
+
         if self.kafka:
-            self.is_kafka_cold = not self.kafka.warms_up(partial(self.attempt, KAFKA), runs_max)
+            self.is_kafka_cold = not self.kafka.warms_up(load, runs_max)
 
     def measure(self, rounds: Rounds) -> dict[str, list[float]]:
         """Returns the rounds of each side that completed all of them."""
@@ -267,7 +271,7 @@ def measure(options: argparse.Namespace, kafka: Cluster | None) -> Iterator[str]
     rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
     for shape in (shape for shape in SHAPES if shape.name() in options.only):
         bench = Bench(options, shape, kafka)
-        bench.warm_up_kafka(SHAPE_RUNS_MAX)
+        bench.warm_up_kafka(*SHAPE_WARM_UP)
         rates = bench.measure(rounds)
         medians = {side: f"{statistics.median(own):.0f}" for side, own in rates.items()}
         listed = ", ".join(f"{side} {medians.get(side, '-')}" for side in bench.sides())
@@ -308,8 +312,7 @@ def main(arguments: Sequence[str]) -> int:
                 where = options.ackmark, options.kafka, options.data
                 peer = warm_kafka.started(*where, f"segment_bytes={SEGMENT_BYTES}")
                 kafka = stack.enter_context(peer)
-                longer = argparse.Namespace(**vars(options) | {"seconds": FIRST_RUN_S})
-                Bench(longer, FIRST_LOAD, kafka).warm_up_kafka(FIRST_RUNS_MAX)
+                Bench(options, FIRST_LOAD, kafka).warm_up_kafka(*FIRST_WARM_UP)
             # This comes last, because Kafka's growing heaps would use the warm memory up.
             if reports_free_pages():
                 spare_bytes = memory_drive.available_bytes() * 2 // 3

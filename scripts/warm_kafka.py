@@ -72,32 +72,31 @@ class Cluster(NamedTuple):
                 break
         self.send(signal.SIGSTOP)
 
-    def warms_up(self, load: Callable[[], object], runs_max: int) -> bool:
-        """Repeats `load` until the JIT compilers have little to do. Returns whether they did."""
+    def warms_up(self, load: Callable[[], bool], runs_max: int) -> bool:
+        """Repeats `load` until it succeeds with little compiling. Returns whether it did."""
         for _ in range(runs_max):
             used_s, compiling_s = self.used_s(), self.compiling_s()
-            load()
+            if not load():
+                continue
             if self.compiling_s() - compiling_s <= COMPILING_FRACTION_MAX * (self.used_s() - used_s):
                 return True
         return False
 
 
 @contextmanager
-def started(ackmark: str, jars: str, data: str, *settings: str) -> Iterator[Cluster | None]:
-    """Runs `ackmark peer`. Yields None if it ends before it is ready, having printed the reason."""
+def started(ackmark: str, jars: str, data: str, *settings: str) -> Iterator[Cluster]:
+    """Runs `ackmark peer`, which prints the reason if it fails."""
     command = [ackmark, "peer", "--data", data, "--kafka", jars]
     command += [f"--set={setting}" for setting in (*SETTINGS, *settings)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as peer:
-        pids: list[int] = []
-        cluster = None
+        cluster = Cluster("", [])
         try:
             for line in peer.stdout or []:
-                pids += map(int, re.findall(r" pid (\d+)$", line))
+                cluster.pids.extend(map(int, re.findall(r" pid (\d+)$", line)))
                 if ready := re.search(r"--bootstrap (\S+);", line):
-                    cluster = Cluster(ready[1], pids)
-                    break
-            yield cluster
+                    yield cluster._replace(bootstrap=ready[1])
+                    return
+            raise subprocess.CalledProcessError(peer.wait(), command)
         finally:
-            if cluster:
-                cluster.send(signal.SIGCONT)
+            cluster.send(signal.SIGCONT)
             peer.terminate()

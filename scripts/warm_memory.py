@@ -11,6 +11,7 @@ import ctypes
 import fcntl
 import mmap
 import os
+import struct
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import islice
@@ -32,7 +33,8 @@ def pinned(addresses: Sequence[int]) -> Iterator[None]:
             for end in (ends := os.pipe()):
                 pipes.callback(os.close, end)
             fcntl.fcntl(ends[1], fcntl.F_SETPIPE_SZ, PIPE_BYTES)
-            vectors = (ctypes.c_size_t * 2 * len(pages))(*((page, 1) for page in pages))
+            # Each `struct iovec` is an address and a length.
+            vectors = b"".join(struct.pack("PN", page, 1) for page in pages)
             if vmsplice(ends[1], vectors, ctypes.c_size_t(len(pages)), 0) != len(pages):
                 raise OSError(ctypes.get_errno(), "cannot pin the pages that keep memory warm")
         yield

@@ -67,8 +67,8 @@ def host(output: str) -> str:
         return "The host was not checked for stolen CPU time or pauses."
     if found[1] != "Calm host":
         return f"**{found[0]}**"
-    # The output has the counts of rounds. A remark after them limits what the check shows.
-    return "All rounds were calm." + re.sub(r".*Dropped rounds: \d+\.", "", found[0])
+    # Dropped rounds and a remark after them limit what the check shows.
+    return "All rounds were calm." + re.sub(r".* were calm\.( Dropped rounds: 0\.)?", "", found[0])
 
 
 def plain(output: str) -> Rows:

@@ -96,14 +96,14 @@ class Findings(unittest.TestCase):
             summary = f"Calm host: 3 of the table's 3 rounds were calm. Dropped rounds: {dropped}."
             return f"ackmark 1 ({commit * 12}), A CPU, Linux\n$ it\n{summary}{remark}\n"
 
-        outputs = {"a": output("1", 0), "b": output("2", 0), "c": output("1", 4)}
-        caption = doc_tables.benchmark_caption(outputs | {"d": output("1", 0, " No check.")})
+        outputs = {"a": output("1", 0), "b": output("2", 0), "c": output("1", 0)}
+        caption = doc_tables.benchmark_caption(outputs | {"d": output("1", 4, " No check.")})
         self.assertEqual(
             re.sub(r"\(\S+\)", "", caption).split("\n\n"),
             [
                 "Output of [a], [c]: A CPU, commit 1111111. All rounds were calm.",
                 "Output of [b]: A CPU, commit 2222222. All rounds were calm.",
-                "Output of [d]: A CPU, commit 1111111. All rounds were calm. No check.\n",
+                "Output of [d]: A CPU, commit 1111111. All rounds were calm. Dropped rounds: 4. No check.\n",
             ],
         )
 

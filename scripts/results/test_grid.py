@@ -175,13 +175,19 @@ class Grid(unittest.TestCase):
 
     def test_kafka_is_warm_once_a_load_causes_little_compiling(self) -> None:
         def warms_up(compiling_s: list[float]) -> tuple[bool, int]:
-            """Each load takes 10 s of CPU time. Also returns the number of loads."""
+            """Each load takes 10 s of CPU time, and fails if it compiles nothing. Also returns the number of loads."""
             done: list[float] = []
             cluster = Mock(used_s=lambda: 10 * len(done), compiling_s=lambda: sum(done))
-            return WARMS_UP(cluster, lambda: done.append(compiling_s.pop(0)), 3), len(done)
+
+            def load() -> bool:
+                done.append(compiling_s.pop(0))
+                return done[-1] > 0
+
+            return WARMS_UP(cluster, load, 3), len(done)
 
         self.assertEqual(warms_up([4, 0.9, 0]), (True, 2))
         self.assertEqual(warms_up([4, 2, 1.1, 0]), (False, 3))
+        self.assertEqual(warms_up([0, 4, 0.5]), (True, 3))
 
     def test_a_failed_run_has_a_reason(self) -> None:
         for status, stderr, read, reason in [
