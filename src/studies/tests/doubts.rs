@@ -105,7 +105,8 @@ fn assert_same_sentences(survey: &Survey, summary: &Summary) -> usize {
     }
     let details = unwrapped(&terminal_summary::details(survey, summary));
     let mut doubted = 0;
-    if summary.verdict.is_none() {
+    // The sentences begin with the writes, and are left out if those were not timed.
+    if summary.verdict.is_none() && waits.iter().any(|value| value.column == "acks=all writes") {
         for Value { column, number, is_doubted, .. } in waits {
             let is_stated = |qualifier: &str| {
                 details.contains(&format!("{column} waited {qualifier}{number} ms"))

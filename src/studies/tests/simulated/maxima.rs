@@ -222,6 +222,8 @@ fn a_full_summary_still_names_what_slowed_the_page_cache() {
     for result in &mut survey.results {
         result.environment.cpu.hypervisor = true.into();
         result.environment.free_page_reporting = true.into();
+        result.environment.filesystem.kind = "ext4".to_owned().into();
+        result.environment.filesystem.has_journal = false.into();
     }
     for part in [Part::PeakSynced, Part::KeyedSynced] {
         scale(&mut survey, part, &[0.3, 2.5, 2.0]);
