@@ -225,6 +225,7 @@ fn a_full_summary_still_names_what_slowed_the_page_cache() {
         result.environment.filesystem.kind = "ext4".to_owned().into();
         result.environment.filesystem.has_journal = false.into();
     }
+    survey.record.note(Warning::new(Severity::Distortion, "one line too many".to_owned()));
     for part in [Part::PeakSynced, Part::KeyedSynced] {
         scale(&mut survey, part, &[0.3, 2.5, 2.0]);
     }
