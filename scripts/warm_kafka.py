@@ -18,7 +18,7 @@ SETTINGS = (
     "replica_fetch_wait_max=100ms",
     "replica_fetch_backoff=50ms",
     # The kernel sizes the buffers, as it does for ackmark's brokers. Kafka's defaults hold hardly
-    # more than one TCP segment of the loopback interface, so fetches would stall for 200 ms.
+    # more than one TCP segment of the loopback interface.
     "kafka_properties=replica.socket.receive.buffer.bytes=-1,"
     + "socket.send.buffer.bytes=-1,socket.receive.buffer.bytes=-1",
     # The brokers' sessions must outlast a suspension.
