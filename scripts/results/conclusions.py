@@ -21,8 +21,9 @@ def beside_bare_replicas(stream: str) -> str:
     """Returns the README's line on the tuned brokers."""
     return (
         f"With `preset=fast`, the brokers reach {targets.throughput(stream, 'fast')} times the maximum "
-        "throughput of [bare replicas](docs/findings/performance.md#how-far-are-the-brokers-from-bare-"
-        "replicas), depending on the durability mode, with `acks=all`, no consumer, three partitions, "
+        "throughput of [bare replicas]"
+        "(docs/findings/performance.md#how-far-are-the-brokers-from-bare-replicas)"
+        ", depending on the durability mode, with `acks=all`, no consumer, three partitions, "
         "records of 1 KiB and batches of 256 KiB.\n"
     )
 
