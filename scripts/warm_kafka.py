@@ -17,10 +17,6 @@ SETTINGS = (
     # By default, the followers would need a topic's first second to begin fetching it.
     "replica_fetch_wait_max=100ms",
     "replica_fetch_backoff=50ms",
-    # The kernel sizes the buffers, as it does for ackmark's brokers. Kafka's defaults hold hardly
-    # more than one TCP segment of the loopback interface.
-    "kafka_properties=replica.socket.receive.buffer.bytes=-1,"
-    + "socket.send.buffer.bytes=-1,socket.receive.buffer.bytes=-1",
     # The brokers' sessions must outlast a suspension.
     "session_timeout=30m",
 )

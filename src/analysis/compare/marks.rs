@@ -46,12 +46,14 @@ pub(crate) enum Mark {
     KafkaLimits,
     /// The logs had a journal that the preset chose, and not the user.
     PresetJournal,
+    /// The kernel sized the socket buffers of Kafka's brokers.
+    SizedBuffers,
     /// A mark on which no rule depends, such as a segment preparation or one of a later release.
     Other(String),
 }
 
 /// The marks that have no value, with their stored texts.
-const FIXED: [(Mark, &str); 13] = [
+const FIXED: [(Mark, &str); 14] = [
     (Mark::Journal, "journal"),
     (Mark::PresetJournal, "the preset's journal"),
     (Mark::BrokerLinger, "linger per broker"),
@@ -65,6 +67,7 @@ const FIXED: [(Mark, &str); 13] = [
     (Mark::LimitedLag, "consumers within the retention"),
     (Mark::OmbProducers, "OpenMessaging's producers"),
     (Mark::KafkaLimits, "Kafka's fetch limits and append linger"),
+    (Mark::SizedBuffers, "socket buffers sized by the kernel"),
 ];
 
 impl Mark {

@@ -3,7 +3,7 @@
 
 use crate::analysis::results::client_marks::{
     ALL_PARTITIONS, APPLICATION_SETTINGS, CONSUMER_LAG, JAVA_DEFAULTS, OMB_PRODUCERS,
-    RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS,
+    RECORD_WINDOW, REUSED_BODIES, SIZED_THREADS, SOCKET_BUFFERS,
 };
 use crate::analysis::results::method::SIZED_LINGER;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -13,7 +13,7 @@ use super::comparable::{Kind, Obstacle};
 use super::marks::{Mark, Method};
 
 /// The observations that give a cell a mark without a value, in the order of a method's text.
-const MARKED_BY: [(&str, Mark); 8] = [
+const MARKED_BY: [(&str, Mark); 9] = [
     (RECORD_WINDOW, Mark::RecordWindow),
     (APPLICATION_SETTINGS, Mark::Application),
     (JAVA_DEFAULTS, Mark::JavaDefaults),
@@ -22,6 +22,7 @@ const MARKED_BY: [(&str, Mark); 8] = [
     (ALL_PARTITIONS, Mark::AllPartitions),
     (CONSUMER_LAG, Mark::LimitedLag),
     (OMB_PRODUCERS, Mark::OmbProducers),
+    (SOCKET_BUFFERS, Mark::SizedBuffers),
 ];
 
 /// Returns the method of `cell`, such as its log layout, segment preparation and batching, or
@@ -223,6 +224,16 @@ mod tests {
         assert_eq!(obstacles(&aligned, &new), obstacles(&base, &base));
         assert_eq!(aligned.cells[0].factors, new.cells[0].factors);
         assert_eq!([&aligned, &new].map(|base| moves_rate(base, &new)), [Some(true), None]);
+    }
+
+    #[test]
+    fn kafkas_larger_socket_buffers_are_comparable_and_marked_and_excuse_nothing() {
+        let base = folder::load(Path::new("fixtures/results/v2/paced.json")).unwrap();
+        let mut new = base.clone();
+        new.cells[0].observed.push(Observation::confirmed(SOCKET_BUFFERS, "", ""));
+        assert_eq!(obstacles(&base, &new), obstacles(&base, &base));
+        assert!(of(&new.cells[0]).unwrap().marks.contains(&Mark::SizedBuffers));
+        assert_eq!(moves_rate(&base, &new), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The names under which a result records producer behaviour that differs between releases of
+//! The names under which a result records behaviour that differs between releases of
 //! ackmark. Comparisons use these entries (observations) to recognise that the measurement method
 //! changed.
 
@@ -30,6 +30,9 @@ pub(crate) const HELD_BACK: &str = "held_back";
 /// The observation that marks a cell whose producers are those of an OpenMessaging Benchmark
 /// workload.
 pub(crate) const OMB_PRODUCERS: &str = "omb_producers";
+/// The observation that marks a cell on Kafka's brokers, if the run started them and let the kernel
+/// size their socket buffers.
+pub(crate) const SOCKET_BUFFERS: &str = "socket_buffers";
 
 impl RunResult {
     pub(crate) fn mark_share_on_all_partitions(&mut self) {

@@ -15,6 +15,7 @@ use std::process::{Command, Stdio};
 use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::secrets::HIDDEN;
 use crate::config::setup::brokers::SHARED;
+use crate::config::workload::fetching::{RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY};
 use crate::config::workload::{Cluster as Settings, Fetching};
 use crate::kafka::types::BrokerId;
 
@@ -35,6 +36,11 @@ const NODE_OPTIONS: [&str; 5] = [
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 ];
+/// The brokers' socket buffers, which the kernel sizes, as it does for ackmark's brokers, unless the
+/// workload imposes Kafka's limits on the followers. Kafka's default sizes hold hardly more than one
+/// TCP segment of the loopback interface, which throttles it severalfold on one machine.
+const SOCKET_BUFFERS: [&str; 3] =
+    [RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY, "socket.receive.buffer.bytes"];
 /// The JVM options for Kafka's command-line tools, which run for only about two seconds and so need
 /// a fast start.
 pub(crate) const TOOL_OPTIONS: [&str; 3] =
@@ -207,8 +213,9 @@ impl Nodes<'_> {
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
         let properties = self.settings.kafka_properties.iter().chain(&self.jars.unstored.0);
         own.extend(properties.map(|(key, value)| (&**key, value.clone())));
-        for (key, value) in self.settings.fetching.into_iter().flat_map(Fetching::kafka_properties)
-        {
+        let kernel_sized = || SOCKET_BUFFERS.map(|key| (key, "-1".to_owned()));
+        let sockets = self.settings.fetching.map_or_else(kernel_sized, Fetching::kafka_properties);
+        for (key, value) in sockets {
             if own.iter().all(|(other, _)| *other != key) {
                 own.push((key, value));
             }
@@ -431,5 +438,31 @@ mod tests {
         ] {
             assert!(lines.contains(&line), "no {line} in\n{told}");
         }
+    }
+
+    #[test]
+    fn the_kernel_sizes_the_socket_buffers_unless_the_workload_does() {
+        let unstored = UnstoredProperties::default();
+        let jars = &Jars { folder: PathBuf::from("jars"), version: String::new(), unstored };
+        let sizes = |settings: &Settings| {
+            let directory = tempfile::tempdir().expect("a temporary folder");
+            let (folder, controller) = (directory.path(), SocketAddr::from(([127, 0, 0, 1], 9093)));
+            let nodes =
+                Nodes { jars, folder, settings, controller, controller_relay_address: None };
+            nodes.broker(BrokerId(1), controller, None).expect("a writable folder");
+            let told = fs::read_to_string(folder.join("broker-1.properties")).expect("a file");
+            SOCKET_BUFFERS.map(|key| {
+                let size = told.lines().find_map(|line| line.strip_prefix(&format!("{key}=")));
+                size.unwrap_or("unset").to_owned()
+            })
+        };
+        assert_eq!(sizes(&Settings::plain()), ["-1", "-1", "-1"]);
+        let kafka_properties = vec![(SEND_BUFFER_PROPERTY.to_owned(), "4096".to_owned())];
+        assert_eq!(
+            sizes(&Settings { kafka_properties, ..Settings::plain() }),
+            ["-1", "4096", "-1"]
+        );
+        let limited = Settings { fetching: Some(Fetching::KAFKA), ..Settings::plain() };
+        assert_eq!(sizes(&limited), ["65536", "102400", "unset"]);
     }
 }

@@ -21,9 +21,12 @@ use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status, StatusReason};
 use super::warnings::{ACHIEVED_FRACTION_MIN, CellWarning};
-use crate::analysis::results::client_marks::{CONSUMER_LAG, HELD_BACK, REUSED_BODIES};
+use crate::analysis::results::client_marks::{
+    CONSUMER_LAG, HELD_BACK, REUSED_BODIES, SOCKET_BUFFERS,
+};
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
+use crate::kafka::types::SystemKind;
 
 pub(crate) const NOTHING_DELIVERED: &str = "invalid: no record was delivered";
 
@@ -301,6 +304,10 @@ fn observations(
     let held_back = evidence.iter().filter_map(|facts| facts.load.producer.was_held_back).max();
     let lag = held_back.map(|_| (CONSUMER_LAG, "within the retention".to_owned()));
     let held_back = (held_back == Some(true)).then(|| (HELD_BACK, "producers".to_owned()));
-    let conditions = [reuse, lag, held_back].into_iter().flatten();
+    let is_own_kafka =
+        evidence.iter().any(|facts| facts.system == SystemKind::Kafka && facts.placement.is_some());
+    let buffers = (is_own_kafka && workload.cluster.fetching.is_none())
+        .then(|| (SOCKET_BUFFERS, "sized by the kernel".to_owned()));
+    let conditions = [reuse, lag, held_back, buffers].into_iter().flatten();
     table::asked(workload, &cell.factors).into_iter().chain(conditions).filter_map(worst).collect()
 }

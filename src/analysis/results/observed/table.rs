@@ -3,7 +3,7 @@
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
 use crate::analysis::results::client_marks::{
-    CONSUMER_LAG, HELD_BACK, OMB_PRODUCERS, RECORD_WINDOW, REUSED_BODIES,
+    CONSUMER_LAG, HELD_BACK, OMB_PRODUCERS, RECORD_WINDOW, REUSED_BODIES, SOCKET_BUFFERS,
 };
 use crate::analysis::results::schema::Factors;
 use crate::config::keys;
@@ -122,6 +122,11 @@ pub(super) const RULES: &[Rule] = &[
         Needs::Nothing,
     ),
     Rule(OMB_PRODUCERS, Source::Reason("a rule of the run's own producer"), Needs::Nothing),
+    Rule(
+        SOCKET_BUFFERS,
+        Source::Reason("except those that the brokers' properties give a size"),
+        Needs::Nothing,
+    ),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
     Rule("linger_scope", Source::Reason("a rule of the run's own producer"), Needs::Nothing),
     Rule("consumer", Source::Measured(load::consumer), Needs::Nothing),
