@@ -15,7 +15,6 @@ use std::process::{Command, Stdio};
 use crate::config::defaults::CONTROLLER_NODE_ID;
 use crate::config::secrets::HIDDEN;
 use crate::config::setup::brokers::SHARED;
-use crate::config::workload::fetching::{RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY};
 use crate::config::workload::{Cluster as Settings, Fetching};
 use crate::kafka::types::BrokerId;
 
@@ -36,11 +35,6 @@ const NODE_OPTIONS: [&str; 5] = [
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 ];
-/// The brokers' socket buffers, which the kernel sizes, as it does for ackmark's brokers, unless the
-/// workload imposes Kafka's limits on the followers. Kafka's default sizes hold hardly more than one
-/// TCP segment of the loopback interface, which throttles it severalfold on one machine.
-const SOCKET_BUFFERS: [&str; 3] =
-    [RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY, "socket.receive.buffer.bytes"];
 /// The JVM options for Kafka's command-line tools, which run for only about two seconds and so need
 /// a fast start.
 pub(crate) const TOOL_OPTIONS: [&str; 3] =
@@ -213,9 +207,9 @@ impl Nodes<'_> {
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
         let properties = self.settings.kafka_properties.iter().chain(&self.jars.unstored.0);
         own.extend(properties.map(|(key, value)| (&**key, value.clone())));
-        let kernel_sized = || SOCKET_BUFFERS.map(|key| (key, "-1".to_owned()));
-        let sockets = self.settings.fetching.map_or_else(kernel_sized, Fetching::kafka_properties);
-        for (key, value) in sockets {
+        let limits = self.settings.fetching.into_iter().flat_map(Fetching::kafka_properties);
+        let kernel_sized = self.settings.kernel_sized_buffers().map(|key| (key, "-1".to_owned()));
+        for (key, value) in limits.chain(kernel_sized) {
             if own.iter().all(|(other, _)| *other != key) {
                 own.push((key, value));
             }
@@ -380,6 +374,7 @@ fn write(file: &Path, text: &str) -> Result<(), ClusterError> {
 mod tests {
     use super::*;
     use crate::config::workload::Workload;
+    use crate::config::workload::fetching::{BUFFER_PROPERTIES, SEND_BUFFER_PROPERTY};
 
     #[test]
     fn a_folder_without_kafka_is_named_with_what_fetches_it() {
@@ -451,7 +446,7 @@ mod tests {
                 Nodes { jars, folder, settings, controller, controller_relay_address: None };
             nodes.broker(BrokerId(1), controller, None).expect("a writable folder");
             let told = fs::read_to_string(folder.join("broker-1.properties")).expect("a file");
-            SOCKET_BUFFERS.map(|key| {
+            BUFFER_PROPERTIES.map(|key| {
                 let size = told.lines().find_map(|line| line.strip_prefix(&format!("{key}=")));
                 size.unwrap_or("unset").to_owned()
             })

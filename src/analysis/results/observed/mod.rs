@@ -306,7 +306,7 @@ fn observations(
     let held_back = (held_back == Some(true)).then(|| (HELD_BACK, "producers".to_owned()));
     let is_own_kafka =
         evidence.iter().any(|facts| facts.system == SystemKind::Kafka && facts.placement.is_some());
-    let buffers = (is_own_kafka && workload.cluster.fetching.is_none())
+    let buffers = (is_own_kafka && workload.cluster.kernel_sized_buffers().next().is_some())
         .then(|| (SOCKET_BUFFERS, "sized by the kernel".to_owned()));
     let conditions = [reuse, lag, held_back, buffers].into_iter().flatten();
     table::asked(workload, &cell.factors).into_iter().chain(conditions).filter_map(worst).collect()

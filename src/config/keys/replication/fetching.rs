@@ -5,9 +5,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::cluster::Cluster;
+
 pub(crate) const FETCHERS_PROPERTY: &str = "num.replica.fetchers";
 pub(crate) const RECEIVE_BUFFER_PROPERTY: &str = "replica.socket.receive.buffer.bytes";
 pub(crate) const SEND_BUFFER_PROPERTY: &str = "socket.send.buffer.bytes";
+/// The properties for all of a Kafka broker's socket buffers.
+pub(crate) const BUFFER_PROPERTIES: [&str; 3] =
+    [RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY, "socket.receive.buffer.bytes"];
 /// Kafka's defaults for a follower's receive buffer and for its leader's send buffer, in bytes.
 pub(crate) const RECEIVE_BUFFER_BYTES: u32 = 64 << 10;
 pub(crate) const SEND_BUFFER_BYTES: u32 = 100 << 10;
@@ -57,6 +62,18 @@ impl Fetching {
             (RECEIVE_BUFFER_PROPERTY, size(0)),
             (SEND_BUFFER_PROPERTY, size(SEND_BUFFER_BYTES)),
         ]
+    }
+}
+
+impl Cluster {
+    /// Returns the properties of the socket buffers that the kernel sizes for a Kafka on this
+    /// machine, as it does for ackmark's brokers. Kafka's default sizes hold hardly more than one TCP
+    /// segment of the loopback interface, which throttles it severalfold. The workload's own sizes,
+    /// and its limits on the followers, take precedence.
+    pub(crate) fn kernel_sized_buffers(&self) -> impl Iterator<Item = &'static str> {
+        BUFFER_PROPERTIES.into_iter().filter(|buffer| {
+            self.fetching.is_none() && self.kafka_properties.iter().all(|(key, _)| key != buffer)
+        })
     }
 }
 
