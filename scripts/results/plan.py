@@ -155,7 +155,7 @@ def steps() -> list[Step]:
         Step(SURVEY, SURVEY_SECONDS + 10),
         Step("experiments/request", 440, command=("scripts/bench_request.py",)),
         Step("experiments/clients", 390, command=(*CLIENTS, "peers", "crowd")),
-        # These eight do not fit into the ninety minutes of the others.
+        # These nine do not fit into the ninety minutes of the others.
         Step("experiments/stream", 1090, command=(*STREAM, "max", "p50"), only_when_named=True),
         Step(ISR_COST, ISR_COST_SECONDS + 5, only_when_named=True),
         Step("experiments/verdict-cost", 710, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
@@ -164,6 +164,7 @@ def steps() -> list[Step]:
         Step(PROFILE, 200, command=("scripts/profile_stream.py",), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
         Step(SHARDS, 420, command=("scripts/bench_shards.py",), only_when_named=True),
+        Step(GRID, GRID_SECONDS, command=GRID_COMMAND, only_when_named=True),
         *(workload_step(file) for file in files(*COUNTS)),
         *(
             workload_step(WORKLOADS / f"{name}.toml", matrix, REPEATS_MIN)
@@ -187,8 +188,7 @@ def unpublished_steps() -> list[Step]:
         )
         for mode in HALF_HOUR_MODES
     ]
-    grid = Step(GRID, GRID_SECONDS, command=GRID_COMMAND)
-    return [grid, *map(workload_step, others), *storage_steps(OTHER_STORAGE_ROWS), *half_hours]
+    return [*map(workload_step, others), *storage_steps(OTHER_STORAGE_ROWS), *half_hours]
 
 
 def matching(word: str) -> list[Step]:
