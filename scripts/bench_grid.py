@@ -49,14 +49,16 @@ KAFKA_RATIO_MIN = 3.0
 # The gain over an earlier build's `fast` that is expected from MANY_PARTITIONS on.
 GAINS_MIN = {"fsync": 2.0, "direct-dsync": 1.5}
 MANY_PARTITIONS = 200
-# Twice the page cache that a run may fill, since only half of the warm memory can hold large folios.
+# The memory that is kept warm for the page cache. Only half of it can hold large folios.
 WARM_BYTES = 10 << 30
 SEGMENT_BYTES = "16MiB"
-# ackmark's brokers create a log's files at its first record, and the warm-up must outlast that.
-# Kafka's followers take longer still until they fetch all partitions of a new topic.
-WARM_UP_MS, WARM_UP_MS_PER_PARTITION, KAFKA_WARM_UP_MS_PER_PARTITION = 1000, 4, 20
+# The warm-up must outlast the creation of the logs' files and a journal's first checkpoint, and
+# the time until Kafka's followers fetch all partitions of a new topic.
+WARM_UP_MS, WARM_UP_MS_PER_PARTITION = 1000, 20
+# A shorter run would favour a side that has not yet begun to write its dirty pages back.
+PAGE_CACHE_MS_MIN = 12_000
 # The seconds and the greatest number of the runs that warm Kafka up, at its start and for each shape.
-FIRST_WARM_UP, SHAPE_WARM_UP = (40, 7), (10, 3)
+FIRST_WARM_UP, SHAPE_WARM_UP = (40, 7), (10, 5)
 
 
 class RunFailed(Exception):
@@ -133,17 +135,15 @@ class Bench:
 
     def workload(self, side: str) -> str:
         shape = self.shape
-        per_partition_ms = (
-            KAFKA_WARM_UP_MS_PER_PARTITION if side == KAFKA else WARM_UP_MS_PER_PARTITION
-        )
-        warm_up_ms = WARM_UP_MS + per_partition_ms * shape.partitions
+        warm_up_ms = WARM_UP_MS + WARM_UP_MS_PER_PARTITION * shape.partitions
+        least_ms = PAGE_CACHE_MS_MIN if shape.mode == "page-cache" else 0
         keys: dict[str, object] = {
             "name": "grid",
             "cluster.segment_bytes": SEGMENT_BYTES,
             "load.mode": "max",
             "load.warmup": f"{warm_up_ms}ms",
             # A workload's warm-up must not be longer than its measured time.
-            "load.duration": f"{max(1000 * self.options.seconds, warm_up_ms)}ms",
+            "load.duration": f"{max(1000 * self.options.seconds, warm_up_ms, least_ms)}ms",
             "load.repeats": 1,
             "load.connections": 4,
             "load.in_flight_max": 5,
@@ -300,7 +300,7 @@ def main(arguments: Sequence[str]) -> int:
     )
     add("--only", nargs="+", choices=names, default=names, metavar="SHAPE", help=", ".join(names))
     add("--rounds", type=positive, default=3)
-    add("--seconds", type=positive, default=3, help="measured time of each run")
+    add("--seconds", type=positive, default=3, help="least measured time of each run")
     add_calm_seconds(parser)
     options = parser.parse_args(arguments)
     if options.earlier and not shutil.which(options.earlier):

@@ -20,7 +20,7 @@ VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
 SHARDS = "experiments/shards"
 GRID = "experiments/grid"
-GRID_SECONDS = 3300
+GRID_SECONDS = 3900
 # Each of the twelve shapes may wait for a calm host, so the wait is shorter than the default.
 GRID_COMMAND = ("scripts/bench_grid.py", "--calm-seconds=30")
 # A quick run has only one shape, because Kafka warms up for each.

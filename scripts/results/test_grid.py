@@ -9,6 +9,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import tomllib
 import unittest
 from collections.abc import Callable
 from pathlib import Path
@@ -86,6 +87,18 @@ class Grid(unittest.TestCase):
             r"4\.00 times Kafka's .*12 shapes.* 3 to 500 partitions, records of 100 to 1024 B "
             r"and batches of 16 to 256 KiB\.\n",
         )
+
+    def test_all_sides_run_equally_long_and_outlast_the_deferred_writes(self) -> None:
+        def times(name: str) -> set[tuple[str, str]]:
+            (shape,) = (shape for shape in BENCH["SHAPES"] if shape.name() == name)
+            bench = BENCH["Bench"](argparse.Namespace(seconds=3), shape, KAFKA)
+            bench.layout = "segments"
+            loads = (tomllib.loads(bench.workload(side))["load"] for side in SPEEDS)
+            return {(load["warmup"], load["duration"]) for load in loads}
+
+        self.assertEqual(times(MANY), {("11000ms", "11000ms")})
+        self.assertEqual(times(CACHED), {("1060ms", "12000ms")})
+        self.assertEqual(times("fsync-3-sticky-100B-16KiB"), {("1060ms", "3000ms")})
 
     def test_only_a_whole_range_misses(self) -> None:
         def stub(_: str, side: str, number: int) -> Any:
