@@ -52,8 +52,8 @@ MANY_PARTITIONS = 200
 # The memory that is kept warm for the page cache. Only half of it can hold large folios.
 WARM_BYTES = 10 << 30
 SEGMENT_BYTES = "16MiB"
-# The warm-up must outlast the creation of the logs' files and a journal's first checkpoint, and
-# the time until Kafka's followers fetch all partitions of a new topic.
+# The warm-up must outlast the creation of the logs' files, which a journal defers to its first
+# checkpoint at the latest, and the time until Kafka's followers fetch all partitions of a new topic.
 WARM_UP_MS, WARM_UP_MS_PER_PARTITION = 1000, 20
 # A shorter run would favour a side that has not yet begun to write its dirty pages back.
 PAGE_CACHE_MS_MIN = 12_000
