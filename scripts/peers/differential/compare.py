@@ -68,7 +68,7 @@ def shared_versions(schemas: dict[str, Message]) -> dict[str, list[int]]:
     return shared
 
 
-def run_scenarios(nodes: Nodes, schemas: dict[str, Message]) -> Message:
+def run_scenarios(nodes: Nodes, schemas: dict[str, Message], is_kafka: bool) -> Message:
     """Responses by "API/case/oldest" and "API/case/newest"."""
     responses = {}
     for age, index in [("oldest", 0), ("newest", -1)]:
@@ -76,7 +76,7 @@ def run_scenarios(nodes: Nodes, schemas: dict[str, Message]) -> Message:
         found: Message = {}
         for scenario in SCENARIOS:
             prefix = f"{scenario.__name__}-{age}-"
-            with closing(Session(nodes, schemas, versions, prefix)) as session:
+            with closing(Session(nodes, schemas, versions, prefix, is_kafka)) as session:
                 session.responses = found
                 scenario(session)
         if unused := versions.keys() - {key.split("/")[0] for key in found}:
@@ -93,7 +93,7 @@ def run_ackmark(ackmark: str, data: str, schemas: dict[str, Message]) -> Message
             settings = '[group]\nreconcile = true\ninitial_rebalance_delay = "0s"\n'
             file.write_text(file.read_text() + settings)
     with cluster(*command) as nodes:
-        return run_scenarios(nodes, schemas)
+        return run_scenarios(nodes, schemas, is_kafka=False)
 
 
 def differences(path: str, own: Any, kafka: Any) -> Iterator[tuple[str, str]]:
@@ -149,7 +149,7 @@ def main() -> None:
             kafka = json.loads(args.recording.read_text())
         else:
             with cluster(args.ackmark, "peer", "--data", data, "--kafka", args.kafka) as nodes:
-                kafka = run_scenarios(nodes, schemas)
+                kafka = run_scenarios(nodes, schemas, is_kafka=True)
             if args.recording:
                 args.recording.write_text(json.dumps(kafka, indent=1))
     sys.exit(not report(own, kafka))

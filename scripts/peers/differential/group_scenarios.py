@@ -110,9 +110,10 @@ def classic(s: Session) -> None:
         s.ask("JoinGroup", "with its id", **join(group, topic, **member))
     speaker: Message = {"GroupId": group, **member}
     sync = {**speaker, "ProtocolType": "consumer", "ProtocolName": "range"}
-    # Kafka can answer a new group's JoinGroup before it has committed the record that creates the
-    # group, and describes the group as dead until then.
-    eventually(lambda: "'Dead'" not in repr(s.call("DescribeGroups", Groups=[group])), SETTLE_S)
+    if s.is_kafka:
+        # Kafka can answer a new group's JoinGroup before it has committed the record that creates
+        # the group, and describes the group as dead until then.
+        eventually(lambda: "'Dead'" not in repr(s.call("DescribeGroups", Groups=[group])), SETTLE_S)
     s.ask("DescribeGroups", "before sync", Groups=[group])
     for case, generation in [("before sync", 1), ("stable", 1), ("wrong generation", 7)]:
         s.ask("Heartbeat", case, GenerationId=generation, **speaker)

@@ -40,8 +40,10 @@ class Session:
         schemas: dict[str, Message],
         versions: dict[str, int],
         prefix: str,
+        is_kafka: bool,
     ) -> None:
         self.nodes, self.schemas, self.versions, self.prefix = nodes, schemas, versions, prefix
+        self.is_kafka = is_kafka
         self.node = 1
         self.topic_ids: dict[str, str] = {}
         self.responses: Message = {}
