@@ -25,7 +25,7 @@ import doc_tables
 import plan
 import seaweedfs
 from abridge import abridge
-from bundle import bundle
+from bundle import bundle, without_path
 from plan import Step
 from stored import (
     OUTPUT,
@@ -36,6 +36,7 @@ from stored import (
     figure_lines,
     load,
     program,
+    store,
 )
 
 # These two stay in the staging folder.
@@ -127,8 +128,7 @@ def run_workload(step: Step, options: argparse.Namespace, out: Path) -> int:
     files = list(out.parent.glob("run/*/*/result.json"))
     if status < 0 or not files:
         raise NotMeasured(f"ackmark ended with status {status}")
-    output(program(), "pack", files[0].parent)
-    files[0].with_name(RESULT).rename(out / RESULT)
+    store(out, without_path(load(files[0].parent), options.data))
     if not options.quick and (build := load(out)["tool"]["build"]) != "release":
         raise SystemExit(f"{program()} is a {build} build: results need a release build")
     return status

@@ -1,6 +1,7 @@
 """Tests of `make results` that measure nothing: stored results stand in for runs."""
 
 import argparse
+import json
 import re
 import runpy
 import shutil
@@ -44,6 +45,13 @@ class Results(unittest.TestCase):
         unabridged = size(PUBLISHED / plan.SURVEY) + size(PUBLISHED / plan.ISR_COST)
         self.assertLess(unabridged, 8e6)
         self.assertLess(size(PUBLISHED) - unabridged, 1e6)
+
+    def test_no_published_result_names_the_data_directory(self) -> None:
+        files = list(PUBLISHED.rglob(RESULT))
+        self.assertTrue(files)
+        for file in files:
+            named = re.findall(r'"(?:directory|path)": "(/[^"]*)"', json.dumps(load(file.parent)))
+            self.assertEqual(named, [], file)
 
     def test_the_program_accepts_every_workload_and_a_latency_has_five_repeats(self) -> None:
         counts = plan.files(*plan.COUNTS)
