@@ -14,7 +14,7 @@ SEED ?= 1
 CHROMIUM ?= chromium
 # The experiments that `make experiments` runs. `make experiment-NAME` runs one; QUICK=1 shortens each.
 EXPERIMENTS ?= durability isr-events isr-gate heartbeat-partition failover last-replica-standing unclean-recovery \
-	quick-return premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale model idempotence
+	quick-return premature-expansion fetch-pipeline zone-rtt rolling-restart remote-wal scale idempotence
 # The experiments on consumer groups, which `make experiment-NAME` also runs. Begin with `rebalance`.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-rolling group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
@@ -136,7 +136,7 @@ ci-demo: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/ci_demo.sh
 
 ## Experiments
-.PHONY: experiments group-experiments experiment-s3 model-check results results-plan doc-tables
+.PHONY: experiments group-experiments experiment-s3 results results-plan doc-tables
 
 # run all experiments of docs/findings/experiments.md into results/experiments; QUICK=1 for a short run
 experiments: build
@@ -156,10 +156,6 @@ experiment-s3: build $(WEED)
 target/seaweedfs/bin/weed:
 	@command -v micromamba >/dev/null || { echo "installing SeaweedFS needs micromamba; or set WEED=/path/to/weed" >&2; exit 1; }
 	micromamba create --yes --prefix "$(CURDIR)/target/seaweedfs" --override-channels --channel conda-forge seaweedfs=4.18
-
-# predict CPU time at unmeasured settings, and show the prediction's error (two minutes)
-model-check: experiment-model
-	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
 # measure the published results again (about 90 minutes); resumes if interrupted; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
