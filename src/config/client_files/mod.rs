@@ -18,7 +18,6 @@ mod placeholders;
 mod profiles;
 mod properties;
 mod providers;
-mod rereading;
 mod sections;
 mod setting;
 mod spring;
@@ -76,8 +75,6 @@ pub(crate) struct ClientFile {
     pub(crate) refusal: Option<String>,
     /// A note for each setting that was left out because the file's own producer ignores it too.
     pub(crate) notes: Vec<String>,
-    /// Whether earlier releases may have derived other producer settings from this file.
-    pub(crate) is_reread: bool,
 }
 
 impl ClientFile {
@@ -102,7 +99,7 @@ impl ClientFile {
         let documents = documents(file, text)?;
         let mut read = match spring::is_spring_file(&documents) {
             true => spring::read(environment, file, text)?,
-            false => ClientFile::parse_plain(environment, file, text, named, &numbered(documents))?,
+            false => ClientFile::parse_plain(environment, file, text, named, numbered(documents))?,
         };
         read.refusal = unread::refusal(&read.settings).or(read.refusal);
         Ok(read)
@@ -115,7 +112,7 @@ impl ClientFile {
         file: &str,
         text: &str,
         named: Option<Client>,
-        written: &Entries,
+        written: Entries,
     ) -> Result<ClientFile, String> {
         let is_yaml = yaml::is_yaml(file, text);
         let effective = |mut all: Entries| {
@@ -123,14 +120,10 @@ impl ClientFile {
             placeholders::fill_defaults(environment, &mut all);
             (if is_yaml { all } else { sections::select(all, &mut notes) }, notes)
         };
-        let (mut all, mut notes) = effective(written.clone());
+        let (mut all, mut notes) = effective(written);
         let evidence = Evidence::of(&all);
         let client = named.or(evidence.client());
         let conflict = evidence.conflict().filter(|_| named.is_none());
-        let library = client.unwrap_or_default();
-        let is_reread = rereading::has_other_tuning(written, &all)
-            || rereading::has_librdkafkas_name(written, library)
-            || (named.is_none() && rereading::client_by_majority(written) != library);
         // The backslashes of a password follow the rules of the library that has its key.
         let has_java_rules = text.contains("sasl.jaas.config")
             || match conflict {
@@ -143,7 +136,7 @@ impl ClientFile {
         let mut read = ClientFile::of_entries(file, client, all);
         read.refusal = conflict.filter(|_| read.client.is_none());
         read.notes.extend(notes);
-        Ok(ClientFile { is_reread, ..read })
+        Ok(read)
     }
 
     fn of_application(settings: BTreeMap<String, Setting>, application: Application) -> ClientFile {

@@ -40,7 +40,6 @@ pub(crate) struct Properties {
     /// The fields of [`ClientFile`] with these names, which concern only the producers.
     refusal: Option<String>,
     notes: Vec<String>,
-    is_reread: bool,
     is_log: bool,
 }
 
@@ -50,7 +49,7 @@ impl Properties {
     /// unchanged in any other.
     pub(crate) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
-        let ClientFile { client, mut settings, application, refusal, notes, is_reread } = read;
+        let ClientFile { client, mut settings, application, refusal, notes } = read;
         let doubts: BTreeMap<_, _> = settings
             .iter()
             .filter_map(|(key, setting)| {
@@ -67,7 +66,6 @@ impl Properties {
             application,
             refusal,
             notes,
-            is_reread,
             is_log,
         };
         let providers = Providers::take(&mut properties);
@@ -93,7 +91,6 @@ impl Properties {
             application: self.application.take(),
             refusal: self.refusal.take(),
             notes: std::mem::take(&mut self.notes),
-            is_reread: self.is_reread,
         }
     }
 
