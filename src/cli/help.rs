@@ -6,7 +6,7 @@ use clap::Command;
 const GROUPS: [(&str, &str); 7] = [
     ("Main commands", "survey isr-cost gate"),
     ("Run your own load", "run drive workloads"),
-    ("Analyse results", "report compare trend model pack"),
+    ("Analyse results", "report compare trend pack"),
     ("Measure a disk or a component", "probe bench-floor bench-controller"),
     (
         "Run and administer a cluster",

@@ -31,7 +31,6 @@ mod links;
 mod live;
 mod man;
 mod member;
-mod model;
 mod monitor;
 mod node;
 mod pack;
@@ -113,7 +112,6 @@ Analyse results:
   ackmark report RESULT --html report.html
   ackmark compare BASE NEW
   ackmark trend RESULT --html trend.html
-  ackmark model RESULT --at rate=1M/s
   ackmark pack RESULT
 
 Start a cluster or a node:
@@ -158,7 +156,6 @@ enum Command {
     Compare(compare::CompareArguments),
     Gate(gate::GateArguments),
     Trend(trend::TrendArguments),
-    Model(model::ModelArguments),
     Probe(probe::ProbeArguments),
     Controller(node::NodeArguments),
     Broker(node::BrokerArguments),
@@ -246,7 +243,6 @@ pub fn main() -> ExitCode {
         Command::Compare(arguments) => compare::run(&arguments),
         Command::Gate(arguments) => gate::run(arguments),
         Command::Trend(arguments) => trend::run(&arguments),
-        Command::Model(arguments) => model::run(&arguments),
         Command::Probe(arguments) => probe::run(&arguments),
         Command::Controller(arguments) => node::run_controller(&arguments),
         Command::Broker(arguments) => node::run_broker(&arguments),

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::analysis::compare::{replication, systems, within};
-use crate::analysis::cpu_model::trial;
 use crate::analysis::report::bars::{self, Bar};
 use crate::analysis::report::html::{self, Source};
 use crate::analysis::report::{rebalance, scale, terminal};
@@ -242,10 +241,7 @@ const SEED: u64 = 1;
 /// Returns each performance target that applies to `result`, labelled with the workload's name.
 fn bars_of(result: &RunResult) -> Vec<Bar> {
     let bars = rebalance::bars(&result.cells).into_iter().chain(replication::bars(result, SEED));
-    let bars = bars
-        .chain(scale::bars(result))
-        .chain(trial::bars(result))
-        .chain(systems::bars(result, SEED));
+    let bars = bars.chain(scale::bars(result)).chain(systems::bars(result, SEED));
     let named = |bar: Bar| Bar { of: format!("{}: {}", result.workload.name, bar.of), ..bar };
     bars.map(named).collect()
 }

@@ -31,7 +31,7 @@ const GROUPS: [(&str, &[&str]); 10] = [
         &["failover", "last-replica", "quick-return", "unclean-", "rebuild", "rolling-"],
     ),
     ("Distance between zones", &["zone-"]),
-    ("Scale", &["scale", "partitions", "engines", "driver-", "model"]),
+    ("Scale", &["scale", "partitions", "engines", "driver-"]),
     ("Consumer groups", &["group-", "rebalance"]),
     ("Remote WAL", &["remote-wal", "s3"]),
     ("Beside Apache Kafka", &["vs-kafka/"]),

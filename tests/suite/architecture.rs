@@ -20,7 +20,7 @@ const FOLDERS: [(&str, &str); 10] = [
 const COMMON: [&str; 2] = ["types", "statistics"];
 
 /// Each module's path, and the names of the other modules that it may import.
-const MODULES: [(&str, &str); 33] = [
+const MODULES: [(&str, &str); 32] = [
     ("kafka/types", ""),
     ("kafka/record", ""),
     ("kafka/protocol", ""),
@@ -52,7 +52,6 @@ const MODULES: [(&str, &str); 33] = [
     // `report` formats the numbers.
     ("analysis/compare", "measure results report"),
     // `compare` says what makes two machines differ.
-    ("analysis/cpu_model", "keys results report compare"),
     ("analysis/history", "measure config results report compare"),
     // Here and in `runner`, `report` is for the document model.
     ("harness/machine", "measure storage engine config report"),
@@ -74,7 +73,7 @@ const MODULES: [(&str, &str); 33] = [
     (
         "cli",
         "record protocol wire measure engine storage config machine node client driver checker \
-         faults deployment results report compare cpu_model history runner live sim studies \
+         faults deployment results report compare history runner live sim studies \
          components connection_settings",
     ),
 ];

@@ -200,13 +200,12 @@ fn a_damaged_file_is_named_in_one_message() {
     let result = fs::read(PACED).unwrap();
     let packed = packed(&result);
     let workload = fs::read("fixtures/workloads/gate.toml").unwrap();
-    let kinds: [(&[&str], &[u8]); 12] = [
+    let kinds: [(&[&str], &[u8]); 11] = [
         (&["run"], &workload),
         (&["drive", "--bootstrap", "127.0.0.1:1"], &workload),
         (&["broker", "--config"], broker.as_bytes()),
         (&["controller", "--config"], node.as_bytes()),
         (&["report"], &result),
-        (&["model"], &result),
         (&["compare", PACED], &result),
         (&["trend"], &result),
         (&["report"], &packed),
@@ -253,7 +252,6 @@ fn make_takes_folders_with_a_space() {
         "torture",
         "experiments",
         "experiment-durability",
-        "model-check",
         "probe",
         "ci-demo",
         "gate-calibration",

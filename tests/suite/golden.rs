@@ -36,7 +36,6 @@ fn help_reads_as_recorded() {
         ("help-compare.txt", vec!["compare", "--help"]),
         ("help-gate.txt", vec!["gate", "--help"]),
         ("help-trend.txt", vec!["trend", "--help"]),
-        ("help-model.txt", vec!["model", "--help"]),
         ("help-probe.txt", vec!["probe", "--help"]),
         ("help-report.txt", vec!["report", "--help"]),
         ("help-topics.txt", vec!["topics", "--help"]),

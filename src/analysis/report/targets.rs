@@ -18,7 +18,6 @@ pub(crate) struct Targets {
     pub(crate) scale: ScaleTargets,
     pub(crate) remote_wal: RemoteWalTargets,
     pub(crate) group: GroupTargets,
-    pub(crate) model: Target,
     pub(crate) kafka: Vec<KafkaTarget>,
 }
 
