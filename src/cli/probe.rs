@@ -29,9 +29,9 @@ pub struct ProbeArguments {
     /// and 64KiB]
     #[arg(long, value_name = "SIZE", value_parser = write_bytes)]
     size: Option<usize>,
-    /// Time for which each write pattern (one row of the output) is measured, 100ms to 1h; a row
-    /// ends early at a million writes [default: until the row has the 1,000 writes that a p99
-    /// needs, but at most 10s, or 30s for the first row]
+    /// Time for which each write pattern (one row of the output) is measured, 100ms to 1h [default:
+    /// appends and overwrites run until they have the 1,000 writes that a p99 needs, but at most
+    /// 10s, or 30s for the first row; sequential rows write 192MiB]
     #[arg(long, value_name = "TIME", value_parser = row_duration)]
     duration: Option<Duration>,
     /// Print one JSON object instead of text
@@ -53,8 +53,8 @@ pub fn run(arguments: &ProbeArguments) -> Result<Exit, Failure> {
         row_duration: arguments.duration,
     };
     if io::stderr().is_terminal() {
-        let longest = show_duration(settings.latency_duration_max());
-        super::say(&format!("measuring appends and overwrites, for at most {longest}"));
+        let longest = show_duration(settings.planned_duration());
+        super::say(&format!("measuring the disk, for up to about {longest}"));
     }
     let probe =
         super::signals::giving_way(&directory, || probe::probe(&directory, settings, &super::say))?

@@ -12,13 +12,13 @@ use crate::runtime::measure::clock;
 
 use super::super::fio::{self, FioEnd, FioPattern, FioResult};
 use super::super::pattern::{Pattern, PatternFile, WriteTime, syncs_apart};
-use super::super::samples::Samples;
+use super::latencies::Latencies;
 use super::length::Length;
 use super::{PACED_DURATION, PACED_RATE_PER_SECOND, ProbeError, ROUNDS_WITH_FIO, Site};
 use crate::harness::machine::DeviceCounters;
 
 /// The latencies of back-to-back writes in one durability mode and at one write size.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct ProbeCell {
     /// The durability mode.
     pub mode: DurabilityMode,
@@ -27,11 +27,11 @@ pub struct ProbeCell {
     /// The writes per second, each including its sync. With several rounds, this is their median.
     pub iops: f64,
     /// The latencies of the write calls alone.
-    pub write: Samples,
+    pub(super) write: Latencies,
     /// The latencies of the sync calls, in the modes that sync with a separate call.
-    pub sync: Option<Samples>,
+    pub(super) sync: Option<Latencies>,
     /// The latencies of each write and its sync together.
-    pub total: Samples,
+    pub(super) total: Latencies,
     /// The reason to doubt that this mode's synced writes survive a power loss, if there is one.
     pub power_loss_doubt: Option<String>,
     /// The results of the same pattern with fio, if it was run.
@@ -53,7 +53,7 @@ pub struct FioCell {
 }
 
 /// The latencies of writes at a fixed rate in one durability mode.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct PacedCell {
     /// The durability mode.
     pub mode: DurabilityMode,
@@ -62,7 +62,7 @@ pub struct PacedCell {
     /// The requested writes per second.
     pub rate_per_second: u32,
     /// The latencies of each write and its sync together.
-    pub total: Samples,
+    pub(super) total: Latencies,
 }
 
 /// Measures back-to-back writes of `pattern`. If fio is enabled, measures three rounds, each
@@ -75,17 +75,17 @@ pub(super) fn measure(
     let Pattern { mode, write_bytes, .. } = *pattern;
     let rounds = if site.with_fio { ROUNDS_WITH_FIO } else { 1 };
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    let mut power_loss_doubt = None;
+    let mut cell = ProbeCell::empty(mode, write_bytes);
     for _ in 0..rounds {
         let before = DeviceCounters::sample(site.directory);
-        let round = tight(pattern, length.per_round(rounds)).map_err(site.failed(mode.name()))?;
+        let round = tight(pattern, length.per_round(rounds), &mut cell)
+            .map_err(site.failed(mode.name()))?;
         if mode.is_synced() {
             let after = DeviceCounters::sample(site.directory);
             let sent = after.zip(before).map(|(now, then)| now.since(&then));
             // With a single writer, syncs cannot be merged, so each write needs its own flush.
-            let needed = round.times.len() as u64;
-            let doubt = site.sync_path.doubt(mode, needed, sent.as_ref());
-            power_loss_doubt = power_loss_doubt.or(doubt);
+            let doubt = site.sync_path.doubt(mode, round.writes as u64, sent.as_ref());
+            cell.power_loss_doubt = cell.power_loss_doubt.or(doubt);
         }
         if site.with_fio {
             theirs.push(run_fio(site, pattern, &round)?);
@@ -94,40 +94,31 @@ pub(super) fn measure(
     }
     let fio = compare(&ours, &theirs);
     let iops = lower_median(ours.iter().map(Round::iops)).unwrap_or(0.0);
-    let times: Vec<WriteTime> = ours.into_iter().flat_map(|round| round.times).collect();
-    let of = |part: fn(&WriteTime) -> Duration| times.iter().map(part).collect::<Samples>();
-    Ok(ProbeCell {
-        mode,
-        write_bytes,
-        iops,
-        write: of(|time| time.write),
-        sync: syncs_apart(mode).then(|| of(|time| time.sync)),
-        total: of(|time| time.total()),
-        power_loss_doubt,
-        fio,
-    })
+    Ok(ProbeCell { iops, fio, ..cell })
 }
 
-/// Measures overwrites at `PACED_RATE_PER_SECOND`.
+/// Measures overwrites at `PACED_RATE_PER_SECOND`. `chosen` is the user's duration, if there is one.
 pub(super) fn measure_paced(
     site: &Site<'_>,
     mode: DurabilityMode,
     write_bytes: usize,
+    chosen: Option<Duration>,
 ) -> Result<PacedCell, ProbeError> {
     let paced = || {
         let mut file = PatternFile::open(site.pattern(mode, write_bytes))?;
         let mut pace = super::super::pace::Pace::new(PACED_RATE_PER_SECOND);
-        let count = pace.ticks_in(PACED_DURATION);
+        let duration = chosen.unwrap_or_default().max(PACED_DURATION);
+        let count = pace.ticks_in(duration);
         // Set a deadline, because a disk that cannot sustain the rate would take too long for all
         // the writes.
-        let deadline = clock::now().plus(Length::of_row(None).duration_max);
-        let mut times = Vec::new();
+        let deadline = clock::now().plus(Length::of_row(chosen).duration_max.max(duration));
+        let mut total = Latencies::default();
         for _ in (0..count).take_while(|_| clock::now() < deadline) {
             pace.wait();
-            times.push(file.write_next()?.total());
+            total.record(file.write_next()?.total());
         }
         file.finish()?;
-        Ok(times.into_iter().collect())
+        Ok(total)
     };
     let total = paced().map_err(site.failed(mode.name()))?;
     Ok(PacedCell { mode, write_bytes, rate_per_second: PACED_RATE_PER_SECOND, total })
@@ -136,12 +127,12 @@ pub(super) fn measure_paced(
 struct Round {
     /// The time spent writing, excluding the preparation of files.
     elapsed: Duration,
-    times: Vec<WriteTime>,
+    writes: usize,
 }
 
 impl Round {
     fn iops(&self) -> f64 {
-        self.times.len() as f64 / self.elapsed.as_secs_f64()
+        self.writes as f64 / self.elapsed.as_secs_f64()
     }
 }
 
@@ -149,12 +140,13 @@ fn is_append(pattern: &Pattern) -> bool {
     pattern.preparation != Preparation::ZeroFill
 }
 
-/// Writes without a pause until `length` is reached. Appends continue in a new file when theirs is
-/// full. Each file is synced at the end, so that one row's dirty pages do not burden the next.
-fn tight(pattern: &Pattern, length: Length) -> io::Result<Round> {
+/// Writes without a pause until `length` is reached, and records the latencies in `cell`. Appends
+/// continue in a new file when theirs is full. Each file is synced at the end, so that one row's
+/// dirty pages do not burden the next.
+fn tight(pattern: &Pattern, length: Length, cell: &mut ProbeCell) -> io::Result<Round> {
     let Pattern { write_bytes, file_bytes, .. } = *pattern;
-    let mut round = Round { elapsed: Duration::ZERO, times: Vec::new() };
-    let is_over = |round: &Round| length.is_reached(round.elapsed, round.times.len(), write_bytes);
+    let mut round = Round { elapsed: Duration::ZERO, writes: 0 };
+    let is_over = |round: &Round| length.is_reached(round.elapsed, round.writes, write_bytes);
     while !is_over(&round) {
         let (mut file, writes_max) = match is_append(pattern) {
             true => (PatternFile::create(pattern.clone())?, file_bytes / write_bytes as u64),
@@ -162,7 +154,8 @@ fn tight(pattern: &Pattern, length: Length) -> io::Result<Round> {
         };
         let (started, elapsed_before) = (clock::now(), round.elapsed);
         for _ in 0..writes_max {
-            round.times.push(file.write_next()?);
+            cell.record(file.write_next()?);
+            round.writes += 1;
             round.elapsed = elapsed_before + clock::now().since(started);
             if is_over(&round) {
                 break;
@@ -205,13 +198,35 @@ fn compare(ours: &[Round], theirs: &[FioResult]) -> Option<FioCell> {
 }
 
 impl ProbeCell {
+    /// Returns a row in which no write has been recorded.
+    pub(super) fn empty(mode: DurabilityMode, write_bytes: usize) -> ProbeCell {
+        ProbeCell {
+            mode,
+            write_bytes,
+            iops: 0.0,
+            write: Latencies::default(),
+            sync: syncs_apart(mode).then(Latencies::default),
+            total: Latencies::default(),
+            power_loss_doubt: None,
+            fio: None,
+        }
+    }
+
+    pub(super) fn record(&mut self, time: WriteTime) {
+        self.write.record(time.write);
+        if let Some(sync) = &mut self.sync {
+            sync.record(time.sync);
+        }
+        self.total.record(time.total());
+    }
+
     pub(super) fn to_json(&self) -> Value {
         json!({
             "durability": self.mode.name(),
             "write_bytes": self.write_bytes,
             "iops": self.iops,
             "write": self.write.to_json(),
-            "sync": self.sync.as_ref().map(Samples::to_json),
+            "sync": self.sync.as_ref().map(Latencies::to_json),
             "total": self.total.to_json(),
             "power_loss_doubt": self.power_loss_doubt,
             "fio": self.fio.map(|fio| json!({
@@ -224,7 +239,7 @@ impl ProbeCell {
     }
 
     pub(super) fn row(&self) -> Vec<String> {
-        let sync = |quantile: fn(&Samples) -> Option<u64>| match &self.sync {
+        let sync = |quantile: fn(&Latencies) -> Option<u64>| match &self.sync {
             Some(sync) => microseconds(quantile(sync)),
             None => "-".to_owned(),
         };
@@ -234,11 +249,13 @@ impl ProbeCell {
             size(self.write_bytes),
             format!("{:.0}", self.iops),
             microseconds(self.write.median_ns()),
-            microseconds(self.write.p99_ns()),
-            sync(Samples::median_ns),
-            sync(Samples::p99_ns),
+            microseconds(self.write.percentile_ns("p99")),
+            sync(Latencies::median_ns),
+            sync(|sync| sync.percentile_ns("p99")),
             microseconds(self.total.median_ns()),
-            microseconds(self.total.p99_ns()),
+            microseconds(self.total.percentile_ns("p99")),
+            microseconds(self.total.percentile_ns("p99.9")),
+            microseconds(self.total.max_ns()),
         ];
         if let Some(fio) = self.fio {
             row.extend([
@@ -266,7 +283,8 @@ impl PacedCell {
         vec![
             self.mode.name().to_owned(),
             microseconds(self.total.median_ns()),
-            microseconds(self.total.quantile_ns(0.9)),
+            microseconds(self.total.percentile_ns("p90")),
+            microseconds(self.total.max_ns()),
         ]
     }
 }

@@ -17,9 +17,10 @@ pub(super) fn of(appends: &[ProbeCell], overwrites: &[ProbeCell]) -> Block {
         let cell = cells.iter().find(|cell| cell.mode == DurabilityMode::Fsync)?;
         let p50 = latency(cell.total.median_ns()?);
         let count = cell.total.count();
-        let tail = match cell.total.p99_ns() {
-            Some(p99) => format!(" and {} (p99), over {count} writes", latency(p99)),
-            None => format!("; {count} writes are too few for a p99"),
+        let max = latency(cell.total.max_ns()?);
+        let tail = match cell.total.percentile_ns("p99") {
+            Some(p99) => format!(", {} (p99) and {max} (max), over {count} writes", latency(p99)),
+            None => format!(" and {max} (max); {count} writes are too few for a p99"),
         };
         let size = size(cell.write_bytes);
         Some(Block::Headline(format!(
@@ -32,7 +33,7 @@ pub(super) fn of(appends: &[ProbeCell], overwrites: &[ProbeCell]) -> Block {
 
 /// Says why some of `cells` have no p99, and how to get one.
 pub(super) fn missing_p99<'a>(cells: impl Iterator<Item = &'a ProbeCell>) -> Option<String> {
-    let lacking = cells.filter(|cell| cell.total.p99_ns().is_none());
+    let lacking = cells.filter(|cell| cell.total.percentile_ns("p99").is_none());
     let iops = lacking.map(|cell| cell.iops).reduce(f64::min)?;
     let seconds = (DURATION_MARGIN * P99_SAMPLES_MIN as f64 / iops).ceil();
     Some(format!(

@@ -18,9 +18,6 @@ const DURATION_MAX: Duration = Duration::from_secs(10);
 const HEADLINE_DURATION_MIN: Duration = Duration::from_secs(3);
 const HEADLINE_DURATION_MAX: Duration = Duration::from_secs(30);
 
-/// The most writes in one row, which bounds the memory for their latencies.
-const WRITES_MAX: usize = 1_000_000;
-
 /// The limits on time and writes that end the measurement of one row of a latency table, or of one
 /// round of that row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,9 +69,7 @@ impl Length {
     pub(super) fn is_reached(self, elapsed: Duration, writes: usize, write_bytes: usize) -> bool {
         let has_run_enough =
             elapsed >= self.duration_min || writes as u64 * write_bytes as u64 >= self.bytes_min;
-        (has_run_enough && writes >= self.writes_min)
-            || elapsed >= self.duration_max
-            || writes >= WRITES_MAX
+        (has_run_enough && writes >= self.writes_min) || elapsed >= self.duration_max
     }
 }
 
@@ -85,7 +80,7 @@ mod tests {
     /// Counts the writes of 4 KiB that `length` allows on a disk that takes `write_us` for each.
     fn writes(length: Length, write_us: u64) -> usize {
         let elapsed = |count: usize| Duration::from_micros(write_us * count as u64);
-        (1..=WRITES_MAX).find(|&count| length.is_reached(elapsed(count), count, 4096)).unwrap()
+        (1..=usize::MAX).find(|&count| length.is_reached(elapsed(count), count, 4096)).unwrap()
     }
 
     #[test]
@@ -101,7 +96,7 @@ mod tests {
     fn a_chosen_duration_is_kept_on_fast_and_slow_disks() {
         let length = Length::of_headline(Some(Duration::from_secs(2)));
         let counts = [1, 10, 100_000].map(|write_us| writes(length, write_us));
-        assert_eq!(counts, [WRITES_MAX, 200_000, 20]);
+        assert_eq!(counts, [2_000_000, 200_000, 20]);
     }
 
     #[test]

@@ -8,6 +8,7 @@
 mod bandwidth;
 mod cell;
 mod headline;
+mod latencies;
 mod length;
 #[cfg(test)]
 mod tests;
@@ -64,7 +65,7 @@ const ROUNDS_WITH_FIO: u32 = 3;
 
 /// The peak disk space that a probe uses, in bytes: the file of the latency tables, and the growing
 /// file of the bandwidth measurement.
-const SPACE_BYTES: u64 = FILE_BYTES + bandwidth::WRITTEN_BYTES;
+const SPACE_BYTES: u64 = FILE_BYTES + bandwidth::BURST_BYTES;
 
 /// The user's options for a probe.
 #[derive(Clone, Copy, Debug, Default)]
@@ -73,8 +74,8 @@ pub(crate) struct Settings {
     pub(crate) with_fio: bool,
     /// The size of each write in bytes, if it replaces [`WRITE_BYTES`].
     pub(crate) write_bytes: Option<usize>,
-    /// A fixed duration for each row of the latency tables. By default, a row runs until it has
-    /// enough writes for a p99 or reaches a time limit.
+    /// A fixed duration for each row of every table. By default, a row of appends or overwrites
+    /// runs until it has enough writes for a p99 or reaches a time limit.
     pub(crate) row_duration: Option<Duration>,
 }
 
@@ -143,7 +144,7 @@ pub(crate) fn probe(
     require_free_space(directory, SPACE_BYTES)?;
     let scratch = Scratch::create(directory)?;
     let environment = Environment::capture(directory);
-    let planned = settings.latency_duration_max();
+    let planned = settings.planned_duration();
     let other_work = other_work::find(&[directory], planned, &AtomicBool::new(false));
     other_work.iter().for_each(|work| say(&work.announcement()));
     let (host, device) = (HostSample::sample(), DeviceCounters::sample(directory));
@@ -171,9 +172,10 @@ pub(crate) fn probe(
     }
     let mut paced = Vec::new();
     for (mode, block_bytes) in &modes {
-        paced.push(cell::measure_paced(&site, *mode, sizes[0].next_multiple_of(*block_bytes))?);
+        let write_bytes = sizes[0].next_multiple_of(*block_bytes);
+        paced.push(cell::measure_paced(&site, *mode, write_bytes, row_duration)?);
     }
-    let bandwidth = bandwidth::measure(&site, environment.direct_io.is_ok())?;
+    let bandwidth = bandwidth::measure(&site, environment.direct_io.is_ok(), row_duration)?;
 
     let sent = DeviceCounters::sample(directory).zip(device).map(|(now, then)| now.since(&then));
     Ok(Probe {
@@ -195,13 +197,15 @@ impl Settings {
         self.write_bytes.map_or_else(|| WRITE_BYTES.to_vec(), |bytes| vec![bytes])
     }
 
-    /// Returns the longest time that the tables of appends and overwrites can take together.
-    pub(crate) fn latency_duration_max(self) -> Duration {
+    /// Returns the longest time that the rows are planned to take together. The paced and the
+    /// sequential rows count only with a chosen duration, because they are short by default.
+    pub(crate) fn planned_duration(self) -> Duration {
         let synced_modes = MODES.iter().filter(|mode| mode.is_synced()).count();
         let rows = (self.write_sizes().len() * (MODES.len() + synced_modes)) as u32;
         let own = Length::of_headline(self.row_duration).duration_max
             + Length::of_row(self.row_duration).duration_max * (rows - 1);
-        if self.with_fio { own * 2 } else { own }
+        let others = self.row_duration.unwrap_or_default() * (MODES.len() as u32 + bandwidth::RUNS);
+        others + if self.with_fio { own * 2 } else { own }
     }
 }
 

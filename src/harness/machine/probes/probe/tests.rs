@@ -1,4 +1,6 @@
+use super::super::pattern::WriteTime;
 use super::*;
+use crate::analysis::report::document::{self, UNLIMITED};
 
 #[test]
 fn memory_is_probed_without_the_direct_modes_and_left_clean() {
@@ -59,20 +61,49 @@ fn a_chosen_size_is_appended_and_overwritten_and_the_answer_comes_first() {
     assert!(!text.contains("a p99 needs"), "{text}");
 }
 
+/// Returns a row of `fsync` whose writes take no time, and whose syncs take `syncs_ms`.
+fn with_syncs(syncs_ms: impl Iterator<Item = u64>) -> ProbeCell {
+    let mut cell = ProbeCell::empty(DurabilityMode::Fsync, 4096);
+    for ms in syncs_ms {
+        cell.record(WriteTime { write: Duration::ZERO, sync: Duration::from_millis(ms) });
+    }
+    cell
+}
+
+#[test]
+fn one_pause_shows_in_the_maximum_and_repeated_ones_in_the_p999() {
+    let paused = |writes: u64, pauses: u64| {
+        with_syncs((0..writes).map(|index| if index < pauses { 900 } else { 1 }))
+    };
+    let tail = |cell: &ProbeCell| cell.row()[8..].to_vec();
+    assert_eq!(tail(&paused(2_000, 0)), ["1000", "n/a", "1000"]);
+    assert_eq!(tail(&paused(2_000, 1)), ["1000", "n/a", "900000"]);
+    assert_eq!(tail(&paused(10_000, 1)), ["1000", "1000", "900000"]);
+    assert_eq!(tail(&paused(10_000, 20)), ["1000", "900000", "900000"]);
+    let json = paused(10_000, 20).to_json();
+    assert_eq!(json["sync"]["max_ns"], 900_000_000);
+    assert_eq!(json["total"]["p999_ns"], 900_000_000);
+    let text = document::text(&[headline::of(&[paused(2_000, 1)], &[])], UNLIMITED);
+    assert!(text.contains("900 ms (max)"), "{text}");
+}
+
+#[test]
+fn a_chosen_duration_reaches_the_sequential_rows() {
+    let directory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let duration = Duration::from_millis(600);
+    let settings =
+        Settings { row_duration: Some(duration), write_bytes: Some(512), with_fio: false };
+    let probe = probe(directory.path(), settings, &|_| {}).unwrap();
+    assert!(probe.bandwidth.buffered_synced.elapsed >= duration, "{:?}", probe.bandwidth);
+    assert!(probe.to_text().contains("writes, the mean over at least 600ms"));
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
+}
+
 #[test]
 fn a_missing_p99_is_explained_with_a_duration_that_suffices() {
-    let cell = |writes: usize, iops: f64| {
-        let total = std::iter::repeat_n(Duration::from_millis(20), writes).collect();
-        ProbeCell {
-            mode: DurabilityMode::Fsync,
-            write_bytes: 4096,
-            iops,
-            write: Default::default(),
-            sync: None,
-            total,
-            power_loss_doubt: None,
-            fio: None,
-        }
+    let cell = |writes: usize, iops: f64| ProbeCell {
+        iops,
+        ..with_syncs(std::iter::repeat_n(20, writes))
     };
     assert_eq!(headline::missing_p99([cell(1_000, 10.0)].iter()), None);
     let note = headline::missing_p99([cell(999, 99.0), cell(500, 50.0)].iter()).unwrap();

@@ -13,6 +13,7 @@ pub(super) fn render(probe: &Probe) -> String {
     let tight = |pattern: &str, cells: &[ProbeCell]| {
         let mut table = Table::new(&["mode"])
             .numbers(&["length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"])
+            .numbers(&["p99.9", "max"])
             .titled(format!("{pattern}, one writer, no pauses (microseconds)"));
         if probe.fio_version.is_some() {
             table = table.numbers(&["fio IOPS", "p50", "p99", "IOPS / fio"]);
@@ -20,10 +21,10 @@ pub(super) fn render(probe: &Probe) -> String {
         cells.iter().for_each(|cell| table.push(cell.row()));
         Block::from(table)
     };
-    let mut paced = Table::new(&["mode"]).numbers(&["p50", "p90"]).titled(paced_title(probe));
+    let mut paced =
+        Table::new(&["mode"]).numbers(&["p50", "p90", "max"]).titled(paced_title(probe));
     probe.paced.iter().for_each(|cell| paced.push(cell.row()));
-    let mut rates =
-        Table::new(&["path"]).numbers(&["rate"]).titled("Sequential 1 MiB writes (MiB/s)");
+    let mut rates = Table::new(&["path"]).numbers(&["rate"]).titled(probe.bandwidth.title());
     probe.bandwidth.rows().into_iter().for_each(|row| rates.push(row));
     let missing_p99 = headline::missing_p99(probe.appends.iter().chain(&probe.cells));
     let blocks = [
