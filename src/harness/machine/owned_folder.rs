@@ -108,7 +108,7 @@ impl Leftover {
 
     /// Returns the disk space that the folder occupies, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        bytes_below(&self.path)
+        bytes_below(&self.path, &|metadata| 512 * metadata.blocks())
     }
 
     pub(crate) fn remove(self) -> io::Result<()> {
@@ -166,15 +166,15 @@ fn is_mount_point(path: &Path) -> bool {
     status.is_ok_and(|status| status.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
-/// Returns the disk space that the contents of `folder` occupy, in bytes.
-pub(super) fn bytes_below(folder: &Path) -> u64 {
+/// Returns the sum of `bytes_of` over all files and directories in `folder`.
+pub(super) fn bytes_below(folder: &Path, bytes_of: &dyn Fn(&fs::Metadata) -> u64) -> u64 {
     if is_mount_point(folder) {
         return 0;
     }
     let of_entry = |entry: fs::DirEntry| {
         let metadata = entry.metadata().ok()?;
-        let below = if metadata.is_dir() { bytes_below(&entry.path()) } else { 0 };
-        Some(512 * metadata.blocks() + below)
+        let below = if metadata.is_dir() { bytes_below(&entry.path(), bytes_of) } else { 0 };
+        Some(bytes_of(&metadata) + below)
     };
     fs::read_dir(folder).into_iter().flatten().flatten().filter_map(of_entry).sum()
 }

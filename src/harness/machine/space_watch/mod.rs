@@ -1,6 +1,7 @@
 //! Watches the free space of a local run's volumes, so that the run never takes the space that
 //! another program, such as a running Kafka, is writing into. `rule` makes the decision.
 
+mod footprint;
 mod rule;
 
 use std::os::unix::fs::MetadataExt;
@@ -10,6 +11,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
+use self::footprint::Overhead;
 use self::rule::Usage;
 use super::system_calls::file_system_status;
 use super::{filesystem, owned_folder};
@@ -111,7 +113,7 @@ impl Pool {
 
     /// Returns the space that this process's folders and its open files without a name, such as a
     /// precondition's ballast, occupy in this pool.
-    fn own_bytes(self) -> u64 {
+    fn own_bytes(self, overhead: Overhead) -> u64 {
         let is_here = |path: &Path| Pool::of(path) == Some(self);
         let folders = owned_folder::outermost().into_iter().filter(|folder| is_here(folder));
         let open = fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
@@ -119,13 +121,15 @@ impl Pool {
             let file = fs::metadata(descriptor.path()).ok()?;
             (file.nlink() == 0 && is_here(&descriptor.path())).then(|| 512 * file.blocks())
         });
-        folders.map(|folder| owned_folder::bytes_below(&folder)).chain(unnamed).sum()
+        let footprint = |file: &fs::Metadata| overhead.footprint(file);
+        folders.map(|folder| owned_folder::bytes_below(&folder, &footprint)).chain(unnamed).sum()
     }
 }
 
 struct Volume<'a> {
     directory: &'a Path,
     pool: Pool,
+    overhead: Overhead,
     usage: Usage,
 }
 
@@ -133,13 +137,16 @@ impl Volume<'_> {
     fn at(directory: &Path) -> Option<Volume<'_>> {
         let pool = Pool::of(directory)?;
         let usage = Usage::new(file_system_status(directory).ok()?.free_bytes, pool.frees_late);
-        Some(Volume { directory, pool, usage })
+        let block_bytes = rustix::fs::statvfs(directory).ok()?.f_frsize;
+        let overhead = Overhead::of(filesystem::kind_of(pool.magic), block_bytes);
+        Some(Volume { directory, pool, overhead, usage })
     }
 
     fn poll(&mut self, now: Duration) -> Option<Crowded> {
         // The free space is read first, so that what the run writes meanwhile counts as its own.
         let free_bytes = file_system_status(self.directory).ok()?.free_bytes;
-        self.usage.must_give_way(now, free_bytes, || self.pool.own_bytes()).then(|| Crowded {
+        let own_bytes = || self.pool.own_bytes(self.overhead);
+        self.usage.must_give_way(now, free_bytes, own_bytes).then(|| Crowded {
             directory: self.directory.to_owned(),
             others_bytes: self.usage.taken_by_others(free_bytes),
             free_bytes,
