@@ -1,11 +1,12 @@
 //! The live display options of `run` and `drive`.
 
 use std::net::SocketAddr;
+use std::sync::OnceLock;
 
 use clap::Args;
 
 use crate::config::workload::Workload;
-use crate::harness::live::{Live, LiveError, Settings, terminal};
+use crate::harness::live::{Endpoint, Live, LiveError, Settings, terminal};
 
 use super::exit::Failure;
 use super::signals;
@@ -21,6 +22,8 @@ pub struct LiveArguments {
     /// picks a free port, and the nodes then serve none
     #[arg(long, value_name = "IP:PORT")]
     metrics_listen: Option<SocketAddr>,
+    #[arg(skip)]
+    endpoint: OnceLock<Endpoint>,
 }
 
 impl LiveArguments {
@@ -47,10 +50,10 @@ impl LiveArguments {
         )))
     }
 
-    /// Starts the progress display for a run of `workload`, and the metrics endpoint if one was
-    /// requested.
-    pub fn start(&self, workload: &Workload) -> Result<Live, Failure> {
-        self.start_with(workload, Live::start)
+    /// Starts one progress display called `name` for all `parts` of a command, and the metrics
+    /// endpoint if one was requested.
+    pub fn start(&self, name: &str, parts: &[Workload]) -> Result<Live, Failure> {
+        self.show(name, parts, Live::start)
     }
 
     pub(super) fn start_with(
@@ -58,11 +61,29 @@ impl LiveArguments {
         workload: &Workload,
         start: fn(&Settings) -> Result<Live, LiveError>,
     ) -> Result<Live, Failure> {
+        self.show(&workload.name, std::slice::from_ref(workload), start)
+    }
+
+    /// Returns the metrics endpoint if one was requested. The first call starts it.
+    fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
+        if let (Some(address), None) = (self.metrics_listen, self.endpoint.get()) {
+            let endpoint = Endpoint::listen(address).map_err(|error| Failure::usage(&error))?;
+            self.endpoint.get_or_init(|| endpoint);
+        }
+        Ok(self.endpoint.get().cloned())
+    }
+
+    fn show(
+        &self,
+        name: &str,
+        parts: &[Workload],
+        start: fn(&Settings) -> Result<Live, LiveError>,
+    ) -> Result<Live, Failure> {
         let settings = Settings {
-            workload: workload.name.clone(),
-            steps: workload.cells().len() * workload.load.repeats,
+            workload: name.to_owned(),
+            steps: parts.iter().map(|part| part.cells().len() * part.load.repeats).sum(),
             plain: self.plain,
-            metrics_listen: self.metrics_listen,
+            metrics: self.endpoint()?,
         };
         let live = start(&settings).map_err(|error| Failure::usage(&error))?;
         if let Some(address) = live.metrics() {
@@ -72,5 +93,18 @@ impl LiveArguments {
             signals::restore_terminal()?;
         }
         Ok(live)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_loads_of_a_command_share_one_metrics_port() {
+        let metrics_listen = Some(([127, 0, 0, 1], 0).into());
+        let arguments = LiveArguments { plain: true, metrics_listen, endpoint: OnceLock::new() };
+        let [first, second] = [(); 2].map(|()| arguments.start("w", &[]).unwrap().metrics());
+        assert_eq!(first.unwrap(), second.unwrap());
     }
 }

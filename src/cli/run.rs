@@ -1,5 +1,6 @@
 //! `ackmark run`: starts a cluster, measures a workload on it, and stores and prints the result.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::SystemTime;
@@ -8,7 +9,7 @@ use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::analysis::report::terminal;
-use crate::analysis::results::schema::{RunResult, Status};
+use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{folder, time};
 use crate::config::hosts::HostFile;
 use crate::config::units::{Scalar, URING_ALIASES, size_in};
@@ -109,8 +110,9 @@ pub fn run(mut arguments: RunArguments) -> Result<Exit, Failure> {
         return run_events(arguments, &members, &stop);
     }
     let parts = parts(arguments, name)?;
-    let mut total = Some(expected_duration(arguments, &parts));
-    let (folder_name, result) = measure_parts(arguments, parts, &mut total, &stop)?;
+    let title = parts[0].name.clone();
+    let folder_name = folder_name_now();
+    let result = measure(arguments, &title, parts, &stop, |_| true)?;
     finish(&arguments.out, &folder_name, &result)
 }
 
@@ -122,25 +124,24 @@ fn run_events(
     stop: &AtomicBool,
 ) -> Result<Exit, Failure> {
     let workloads = members.iter().map(|member| parts(arguments, Some(Path::new(member.name))));
-    let workloads = workloads.collect::<Result<Vec<_>, _>>()?;
-    let mut total = Some(expected_duration(arguments, workloads.iter().flatten()));
-    let page =
-        arguments.out.join(format!("{EVENTS}-{}.html", time::folder_name(SystemTime::now())));
+    let parts = workloads.collect::<Result<Vec<_>, _>>()?.concat();
+    let mut folder_name = folder_name_now();
+    let page = arguments.out.join(format!("{EVENTS}-{folder_name}.html"));
     let (mut folders, mut results) = (Vec::new(), Vec::new());
-    let mut ended = Ok(());
-    for parts in workloads {
-        let measured = measure_parts(arguments, parts, &mut total, stop);
-        ended = measured.and_then(|(folder_name, result)| {
-            let folder = store(&arguments.out, &folder_name, &result)?;
-            super::say(&format!("stored in {}", folder.display()));
-            folders.push(folder);
-            results.push(result);
-            Ok(())
-        });
-        if ended.is_err() || results.iter().any(RunResult::is_interrupted) {
-            break;
-        }
-    }
+    // A result that cannot be stored ends the run, and is then saved like the last one.
+    let last = measure(arguments, EVENTS, parts, stop, |result| {
+        let Ok(folder) = folder::write(&arguments.out, &folder_name, result) else { return false };
+        folders.push(folder);
+        results.push(result.clone());
+        folder_name = folder_name_now();
+        true
+    });
+    let ended = last.and_then(|result| {
+        folders.push(store(&arguments.out, &folder_name, &result)?);
+        results.push(result);
+        Ok(())
+    });
+    folders.iter().for_each(|folder| super::say(&format!("stored in {}", folder.display())));
     if !results.is_empty() {
         super::print(&terminal::of_set(EVENTS, &results))?;
         super::report::deliver(&page, &super::report::page_of(&folders, &results))?;
@@ -149,89 +150,67 @@ fn run_events(
     ended.map(|()| exit)
 }
 
-fn expected_duration<'a>(
-    arguments: &RunArguments,
-    workloads: impl IntoIterator<Item = &'a Workload>,
-) -> ExpectedDuration {
-    ExpectedDuration::of(workloads, !arguments.no_floors && arguments.hosts.is_none())
+/// Returns the name of the folder for the result of a workload that begins now.
+fn folder_name_now() -> String {
+    time::folder_name(SystemTime::now())
 }
 
-/// Measures each of a workload's `parts`, of which the first is the main part, and joins their
-/// results.
-fn measure_parts(
-    arguments: &RunArguments,
-    mut parts: Vec<Workload>,
-    total: &mut Option<ExpectedDuration>,
-    stop: &AtomicBool,
-) -> Result<(String, RunResult), Failure> {
-    let (folder_name, mut result) = measure(arguments, parts.remove(0), total, stop)?;
-    for part in parts {
-        if result.is_interrupted() {
-            break;
-        }
-        let name = part.part.clone().expect("only the main part has no name");
-        super::say(&format!("measuring the {name} part"));
-        match measure(arguments, part, total, stop) {
-            Ok((_, measured)) => result.add_part(name, measured),
-            // Mark the result as partial instead of failing, so that the cells already measured are
-            // stored.
-            Err(failure) => {
-                result.status = Status::Partial;
-                result.status_reason.get_or_insert(format!("part {name}: {}", failure.message));
-            }
-        }
-    }
-    Ok((folder_name, result))
-}
-
-/// Measures `workload`, and returns the name for the result's folder together with the result.
-///
-/// `total` is the expected duration of the whole command. The first call prints it, after the flags
-/// have been checked, and leaves `None`.
+/// Measures all `parts` of the command under one progress display called `title`, as
+/// [`watched::run_all`] does.
 fn measure(
     arguments: &RunArguments,
-    mut workload: Workload,
-    total: &mut Option<ExpectedDuration>,
+    title: &str,
+    mut parts: Vec<Workload>,
     stop: &AtomicBool,
-) -> Result<(String, RunResult), Failure> {
-    workload.cluster.more_data_dirs = arguments.data[1..].to_vec();
+    goes_on: impl FnMut(&RunResult) -> bool,
+) -> Result<RunResult, Failure> {
+    let launch = prepare(arguments, &mut parts)?;
+    let mut shown = BTreeSet::new();
+    let notes = parts.iter().flat_map(|part| &part.notes).map(ToString::to_string);
+    notes.filter(|note| shown.insert(note.clone())).for_each(|note| super::say(&note));
+    let expected = ExpectedDuration::of(&parts, launch.floors && launch.hosts.is_none());
+    super::say(&format!("expected duration: {expected}"));
+    let live = arguments.live.start(title, &parts)?;
+    live.show_duration(&expected);
+    let settings = |workload| Settings {
+        workload,
+        subject: Subject::Embedded(launch.clone()),
+        run_id: uuid::Uuid::new_v4().to_string(),
+    };
+    let parts: Vec<_> = parts.into_iter().map(settings).collect();
+    let outcome = watched::run_all(&parts, stop, &mut live.progress(), goes_on);
+    drop(live);
+    outcome.map_err(watched_failure)
+}
+
+/// Gives `parts` their directories and zones, checks the flags against each, and returns how the
+/// nodes are started.
+fn prepare(arguments: &RunArguments, parts: &mut [Workload]) -> Result<LaunchOptions, Failure> {
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
-    if let Some(file) = &hosts {
-        workload.cluster.zones = file.zones();
+    for part in parts.iter_mut() {
+        part.cluster.more_data_dirs = arguments.data[1..].to_vec();
+        if let Some(file) = &hosts {
+            part.cluster.zones = file.zones();
+        }
+        arguments.live.check(part.cluster.brokers + part.cluster.controllers)?;
+        let journals = part.cluster.journal_directory.as_ref();
+        journals.into_iter().for_each(directories::remove_leftovers);
+        directories::check_setting("cluster.journal_directory", journals)?;
+        directories::prepare_out(&arguments.out, &part.name)?;
     }
-    arguments.live.check(workload.cluster.brokers + workload.cluster.controllers)?;
-    let journals = workload.cluster.journal_directory.as_ref();
-    journals.into_iter().for_each(directories::remove_leftovers);
-    directories::check_setting("cluster.journal_directory", journals)?;
-    directories::prepare_out(&arguments.out, &workload.name)?;
     if cfg!(debug_assertions) {
         super::say("ackmark: debug build: measurements are not valid; use a release build");
     }
-    let starts_kafka = workload.matrix.systems.contains(&SystemKind::Kafka);
-    let kafka = starts_kafka.then(|| fetch_kafka::jars(&arguments.kafka)).transpose()?;
-    workload.notes.iter().for_each(|note| super::say(&note.to_string()));
-    if let Some(total) = total.take() {
-        super::say(&format!("expected duration: {total}"));
-    }
-    let live = arguments.live.start(&workload)?;
-    live.show_duration(&expected_duration(arguments, [&workload]));
-    let settings = Settings {
-        workload,
-        subject: Subject::Embedded(LaunchOptions {
-            data_dir: arguments.data[0].clone(),
-            executable: executable()?,
-            floors: !arguments.no_floors,
-            metrics: arguments.live.nodes_listen_after(),
-            kafka,
-            hosts,
-        }),
-        run_id: uuid::Uuid::new_v4().to_string(),
-    };
-    let started = SystemTime::now();
-    let outcome = watched::run(&settings, stop, &mut live.progress());
-    drop(live);
-    Ok((time::folder_name(started), outcome.map_err(watched_failure)?))
+    let starts_kafka = parts.iter().any(|part| part.matrix.systems.contains(&SystemKind::Kafka));
+    Ok(LaunchOptions {
+        data_dir: arguments.data[0].clone(),
+        executable: executable()?,
+        floors: !arguments.no_floors,
+        metrics: arguments.live.nodes_listen_after(),
+        kafka: starts_kafka.then(|| fetch_kafka::jars(&arguments.kafka)).transpose()?,
+        hosts,
+    })
 }
 
 /// Stores and prints `result`, and returns the exit status. If `out` cannot be written, the result
@@ -361,6 +340,10 @@ pub fn failure(error: RunError) -> Failure {
             Failure::unusable(format!("{}; name another with --data", with_sources(&error)))
         }
         RunError::DataDirectory { .. } | RunError::Unfit(_) => Failure::usage(&error),
+        RunError::Later { name, source } => {
+            let Failure { exit, message } = failure(*source);
+            Failure { exit, message: format!("{name}: {message}") }
+        }
         RunError::Client(_)
         | RunError::Host(_)
         | RunError::Floor(_)

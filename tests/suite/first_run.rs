@@ -154,7 +154,8 @@ fn a_run_gives_way_to_another_writer_but_may_use_a_volume_of_its_own() {
     }
     let workload = "name = 't'\n[cluster]\nsegment_bytes = '2MiB'\n[load]\nwarmup = '0s'\n\
                     duration = '2s'\nrepeats = 1\n[matrix]\nacks = ['all']\n\
-                    durability = ['page-cache']\nrate = ['100/s']\n";
+                    durability = ['page-cache']\nrate = ['100/s']\n\
+                    [[part]]\nname = 'later'\nset = ['duration=100ms']\n";
     fs::write(root.path().join("t.toml"), workload).unwrap();
     let run = "run t.toml --no-floors --data data";
     let long_run = format!("{run} --set load.duration=60s");
@@ -176,6 +177,7 @@ fn a_run_gives_way_to_another_writer_but_may_use_a_volume_of_its_own() {
         assert_eq!(output.status.code(), Some(status), "{command}: {output:?}");
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert_eq!(said.contains("stopped to leave the free space of data"), gives_way, "{said}");
+        assert_eq!(said.contains("measuring the later part"), !gives_way, "{said}");
         assert!(!said.contains("interrupted"), "{said}");
     }
 }

@@ -39,9 +39,30 @@ pub struct Settings {
     pub steps: usize,
     /// Whether progress is printed as plain lines even on a terminal.
     pub plain: bool,
-    /// The address on which Prometheus metrics are served, if any. With port 0, a free port is
-    /// chosen.
-    pub metrics_listen: Option<SocketAddr>,
+    /// The endpoint that serves the run's Prometheus metrics, if any.
+    pub metrics: Option<Endpoint>,
+}
+
+/// Serves the Prometheus metrics of the latest display that was started with it. It holds its port
+/// until the process exits, so a command that runs several loads needs the same one for all.
+#[derive(Clone, Debug)]
+pub struct Endpoint {
+    address: SocketAddr,
+    state: Arc<Mutex<State>>,
+}
+
+impl Endpoint {
+    /// Starts to serve at `address`. With port 0, a free port is chosen.
+    ///
+    /// # Errors
+    /// [`LiveError::Metrics`]
+    pub fn listen(address: SocketAddr) -> Result<Endpoint, LiveError> {
+        let state = Arc::new(Mutex::new(State::new("", 0, Instant::now())));
+        let served = Arc::clone(&state);
+        let address = exporter::spawn(address, move || metrics::render(&held(&served)))
+            .map_err(|source| LiveError::Metrics { address, source })?;
+        Ok(Endpoint { address, state })
+    }
 }
 
 /// An error in starting the live progress display.
@@ -85,15 +106,16 @@ impl Live {
     }
 
     fn start_with(settings: &Settings, lines: Lines) -> Result<Live, LiveError> {
-        let state = State::new(&settings.workload, settings.steps, Instant::now());
-        let state = Arc::new(Mutex::new(state));
-        let serve = |address| {
-            let state = state.clone();
-            exporter::spawn(address, move || metrics::render(&held(&state)))
-                .map_err(|source| LiveError::Metrics { address, source })
+        let metrics = settings.metrics.as_ref().map(|endpoint| endpoint.address);
+        let mut fresh = State::new(&settings.workload, settings.steps, Instant::now());
+        fresh.metrics = metrics;
+        let state = match &settings.metrics {
+            Some(endpoint) => {
+                *held(&endpoint.state) = fresh;
+                Arc::clone(&endpoint.state)
+            }
+            None => Arc::new(Mutex::new(fresh)),
         };
-        let metrics = settings.metrics_listen.map(serve).transpose()?;
-        held(&state).metrics = metrics;
         let terminal = if settings.plain { None } else { Terminal::take() };
         let is_watched = terminal.is_some() || metrics.is_some();
         let (updates, told) = channel::unbounded();

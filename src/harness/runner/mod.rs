@@ -13,6 +13,7 @@
 //! 6. `audit` reads the replicas back and checks for lost records.
 //! 7. `result` collects the measurements and builds the result.
 //!
+//! `sequence` plans and runs all parts of a command, each of which `managed` measures.
 //! `session` takes the same steps one repeat at a time, for the commands in `crate::studies::shared`.
 //! [`progress`] feeds the live view, and `watched` ends a run whose disk space others need.
 
@@ -20,12 +21,14 @@ mod audit;
 mod deploy;
 mod inject;
 mod load;
+mod managed;
 mod observe;
 mod plan;
 pub mod progress;
 pub mod reason;
 mod result;
 pub mod run;
+mod sequence;
 pub(crate) mod session;
 pub(crate) mod watched;
 

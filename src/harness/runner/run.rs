@@ -1,6 +1,5 @@
-//! Runs a whole workload: each block of cells in turn, with the floors (lower bounds on latency)
-//! optionally measured before and after. Clusters that the run starts and external ones take the
-//! same path.
+//! Runs each block of a workload's cells in turn. Clusters that the run starts (`managed`) and
+//! external ones take this same path.
 //!
 //! An interrupt or a failed node leaves partial cells but never discards earlier measurements. Only
 //! files that this run created are removed.
@@ -15,27 +14,21 @@ use crate::config::cells::Block;
 use crate::config::workload::Workload;
 use crate::harness::deployment::child::Ending;
 use crate::harness::deployment::embedded::ClusterError;
-use crate::harness::deployment::hosts::{HostError, Hosts};
-use crate::harness::machine::aftermath;
-use crate::harness::machine::{Environment, FloorError, owned_folder};
+use crate::harness::deployment::hosts::HostError;
+use crate::harness::machine::{Environment, FloorError};
 use crate::load::client::blocking::ClientError;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::schedule::RateError;
 use crate::runtime::measure::clock::BothClocks;
-use crate::runtime::measure::warning::Warning;
 
 use super::deploy::deployment::Deployment;
 use super::deploy::identity;
-use super::deploy::objects::RunObjects;
-use super::deploy::remote;
 use super::load::Run;
 use super::load::member_hosts::MemberHostError;
-use super::load::resting::cool_down_max;
 use super::load::slices::{Method, Slices};
-use super::observe::devices;
 use super::observe::floors::RunFloors;
-use super::plan::subject::{self, LaunchOptions, RunFolder, Subject, UnfitError};
-use super::plan::{differences, engines, space};
+use super::plan::subject::{self, Subject, UnfitError};
+use super::plan::{differences, engines};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Measurements, Origin};
@@ -100,6 +93,15 @@ pub enum RunError {
     /// A thread could not be started.
     #[error(transparent)]
     Thread(std::io::Error),
+    /// A later part or workload of the command cannot run.
+    #[error("{name}")]
+    Later {
+        /// What cannot run, such as `part maximum`.
+        name: String,
+        /// The reason.
+        #[source]
+        source: Box<RunError>,
+    },
 }
 
 impl RunError {
@@ -133,120 +135,91 @@ pub(super) fn run_block(
     })
 }
 
-/// Runs the workload until it is over or `stop` is set.
-///
-/// Call it on the main thread: the kernel kills the nodes when the calling thread ends.
+/// Runs the workload on an external cluster until it is over or `stop` is set. A verdict (`--need`)
+/// sets `unbroken` to measure each cell in one uninterrupted run.
 ///
 /// # Errors
 /// [`RunError`] if not even one cell could be measured.
-pub fn run(
-    settings: &Settings,
-    stop: &AtomicBool,
-    progress: &mut Progress,
-) -> Result<schema::RunResult, RunError> {
-    run_on(settings, None, stop, progress)
-}
-
-/// Runs the workload like [`run`]. A verdict (`--need`) sets `unbroken` to measure each cell on an
-/// external cluster in one uninterrupted run.
 pub(crate) fn run_on(
     settings: &Settings,
     unbroken: Option<Method>,
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<schema::RunResult, RunError> {
-    settings.workload.differences.admit().map_err(UnfitError::from)?;
-    let hosts = connect(settings, stop, progress)?;
-    let hosts = hosts.as_ref();
-    let mut fitted = space::with_retention(settings, hosts, progress);
-    let external = match &settings.subject {
-        Subject::Embedded(_) => None,
-        Subject::External(external) => Some(&**external),
+    let Subject::External(external) = &settings.subject else {
+        panic!("a run that starts its clusters is part of a sequence");
     };
+    let external = &**external;
     assert!(
-        external.is_none_or(|external| external.load.write_limit.is_some()),
+        external.load.write_limit.is_some(),
         "a load on a running cluster runs under the safety checks of `drive`"
     );
-    if let Some(note) = engines::resolve(&mut fitted.workload, hosts, external) {
+    settings.workload.differences.admit().map_err(UnfitError::from)?;
+    let mut fitted = settings.clone();
+    if let Some(note) = engines::resolve(&mut fitted.workload, None, Some(external)) {
         progress.note(&note);
     }
-    if let Some(external) = external {
-        subject::check_factors(&fitted.workload, external)?;
-        let mut found = differences::of_topics(&fitted.workload, external);
-        if unbroken.is_none() {
-            found.extend(differences::of_brokers(&fitted.workload, external));
-        }
-        fitted.workload.differences.extend(found);
-        fitted.workload.differences.admit().map_err(UnfitError::from)?;
+    subject::check_factors(&fitted.workload, external)?;
+    let mut found = differences::of_topics(&fitted.workload, external);
+    if unbroken.is_none() {
+        found.extend(differences::of_brokers(&fitted.workload, external));
     }
+    fitted.workload.differences.extend(found);
+    fitted.workload.differences.admit().map_err(UnfitError::from)?;
+
     let settings = &fitted;
-    let workload = &settings.workload;
-    let origin = Origin {
-        workload,
+    let origin = origin(settings);
+    let cluster = identity::of(external.bootstrap(), external.access())?;
+    // Report the topic settings that the cluster rejected. A verdict (`--need`), which sets
+    // `unbroken`, needs no ackmark-specific setting, so it reports them only if a standard Kafka
+    // setting is among them.
+    if unbroken.is_none() || external.has_topic_policy() {
+        subject::left_out(external).iter().for_each(|words| progress.note(words));
+    }
+    let environment = Environment::capture(Path::new("."));
+    let mut measurements = Measurements::new(&settings.workload);
+    measurements.power_loss_doubt =
+        Some("the cluster's flushes cannot be counted from here".to_owned());
+    measurements.procedure = unbroken.map(|_| Procedure::UnbrokenRun);
+    {
+        let mut slices = unbroken.map(|method| Slices { method, ..Slices::default() });
+        let deployment = Deployment::External(external);
+        let run = Run::new(settings, deployment, stop, progress, &mut measurements);
+        run_rounds(&mut Run { slices: slices.as_mut(), ..run })?;
+    }
+    measurements.warnings.extend(subject::warnings(external));
+
+    let mut result = conclude(&measurements, &origin, &environment, &RunFloors::default(), stop);
+    result.environment.cluster = cluster;
+    let found = differences::of_result(&result, external, unbroken.is_some());
+    result.differences.extend(found);
+    Ok(result)
+}
+
+/// Returns the starting conditions of a run of `settings` that begins now.
+pub(super) fn origin(settings: &Settings) -> Origin<'_> {
+    Origin {
+        workload: &settings.workload,
         run_id: &settings.run_id,
         processes: processes(settings),
         started: (SystemTime::now(), Instant::now()),
         clocks: BothClocks::read(),
-    };
-    let mut measurements = Measurements::new(workload);
-    let mut cluster = None;
-    let (environment, floors) = match &settings.subject {
-        Subject::Embedded(launch) => {
-            run_in_folder(settings, (launch, hosts), stop, progress, &mut measurements)?
-        }
-        Subject::External(external) => {
-            cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            // Report the topic settings that the cluster rejected. A verdict (`--need`), which
-            // sets `unbroken`, needs no ackmark-specific setting, so it reports them only if a
-            // standard Kafka setting is among them.
-            if unbroken.is_none() || external.has_topic_policy() {
-                subject::left_out(external).iter().for_each(|words| progress.note(words));
-            }
-            measurements.power_loss_doubt =
-                Some("the cluster's flushes cannot be counted from here".to_owned());
-            let environment = Environment::capture(Path::new("."));
-            let deployment = Deployment::External(external);
-            let measurements = &mut measurements;
-            measurements.procedure = unbroken.map(|_| Procedure::UnbrokenRun);
-            let mut slices = unbroken.map(|method| Slices { method, ..Slices::default() });
-            let run = Run::new(settings, deployment, stop, progress, measurements);
-            run_rounds(&mut Run { slices: slices.as_mut(), ..run })?;
-            measurements.warnings.extend(subject::warnings(external));
-            (environment, RunFloors::default())
-        }
-    };
-    let mut result =
-        measurements.result(&origin, &environment, &floors, stop.load(Ordering::Relaxed));
-    if let Some(cluster) = cluster {
-        result.environment.cluster = cluster;
     }
-    let unsteady = differences::of_steady_state(workload, &result);
-    let missed_faults = differences::of_faults(workload, &result);
-    result.differences.extend(unsteady.into_iter().chain(missed_faults));
-    if let Some(external) = external {
-        let found = differences::of_result(&result, external, unbroken.is_some());
-        result.differences.extend(found);
-    }
-    if let Some(hosts) = hosts {
-        remote::describe(&mut result, hosts, &environment, &workload.cluster);
-        result.add_warnings(hosts.clear().into_iter().map(Warning::background));
-    }
-    Ok(result)
 }
 
-/// Prepares the run's remote hosts, if any, and checks that they can reach each other.
-fn connect(
-    settings: &Settings,
+/// Builds the result, with the differences from the workload that only the measurements show.
+pub(super) fn conclude(
+    measurements: &Measurements,
+    origin: &Origin<'_>,
+    environment: &Environment,
+    floors: &RunFloors,
     stop: &AtomicBool,
-    progress: &Progress,
-) -> Result<Option<Hosts>, RunError> {
-    let Subject::Embedded(launch) = &settings.subject else { return Ok(None) };
-    let Some(file) = &launch.hosts else { return Ok(None) };
-    launch.check(&settings.workload)?;
-    progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
-    let hosts = Hosts::prepare(file, &launch.executable, &settings.run_id)?;
-    hosts.reserve(&settings.workload.cluster, stop)?;
-    Ok(Some(hosts))
+) -> schema::RunResult {
+    let mut result = measurements.result(origin, environment, floors, stop.load(Ordering::Relaxed));
+    let unsteady = differences::of_steady_state(origin.workload, &result);
+    let missed_faults = differences::of_faults(origin.workload, &result);
+    result.differences.extend(unsteady.into_iter().chain(missed_faults));
+    result
 }
 
 /// Returns the number of the run's processes on this host, including the load generator.
@@ -260,102 +233,7 @@ fn processes(settings: &Settings) -> usize {
     }
 }
 
-fn run_in_folder(
-    settings: &Settings,
-    (launch, hosts): (&LaunchOptions, Option<&Hosts>),
-    stop: &AtomicBool,
-    progress: &mut Progress,
-    measurements: &mut Measurements,
-) -> Result<(Environment, RunFloors), RunError> {
-    let workload = &settings.workload;
-    let folder = RunFolder::create(&launch.data_dir, &settings.run_id)
-        .map_err(|source| RunError::DataDirectory { directory: launch.data_dir.clone(), source })?;
-    launch.check(workload)?;
-    let _journals = space::journal_folder(settings)?;
-    let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-    let outcome = in_folder(settings, (launch, hosts), &folder, stop, progress, measurements);
-    let mut leftovers = objects.map(|mut objects| objects.clear()).unwrap_or_default();
-    let deleted_bytes = aftermath::file_bytes(folder.path());
-    if let Err(error) = owned_folder::clear(folder.path()) {
-        leftovers.push(format!("clean-up failed, {} remains: {error}", folder.path().display()));
-    }
-    aftermath::note(deleted_bytes);
-    if outcome.is_ok() && hosts.is_none() {
-        // Wait for the disk stalls that the deletion causes to end, because the next command may
-        // measure this disk immediately.
-        aftermath::cool_down_after_deletion(
-            &launch.data_dirs(workload),
-            cool_down_max(workload),
-            stop,
-        );
-    }
-    // Show the warnings now, since a failed run has no result to carry them.
-    leftovers.iter().for_each(|warning| progress.note(warning));
-    measurements.warnings.extend(leftovers.into_iter().map(Warning::background));
-    outcome
-}
-
-fn in_folder(
-    settings: &Settings,
-    (launch, hosts): (&LaunchOptions, Option<&Hosts>),
-    folder: &RunFolder,
-    stop: &AtomicBool,
-    progress: &mut Progress,
-    measurements: &mut Measurements,
-) -> Result<(Environment, RunFloors), RunError> {
-    let workload = &settings.workload;
-    let environment = Environment::capture(&launch.data_dir);
-    if hosts.is_some() {
-        let bytes = workload.planned_bytes();
-        space::require((launch, hosts), workload, bytes).map_err(UnfitError::from)?;
-    }
-    let deployment = Deployment::Managed { launch, folder: folder.path(), hosts };
-    devices::attach(&mut Run::new(settings, deployment, stop, progress, measurements))?;
-    devices::look_for_other_work(&mut Run::new(settings, deployment, stop, progress, measurements));
-    let wants_floors = launch.floors && hosts.is_none();
-    let before = match wants_floors {
-        true => floors_before(workload, folder.path(), stop, progress)?,
-        false => RunFloors::default(),
-    };
-    run_rounds(&mut Run::new(settings, deployment, stop, progress, measurements))?;
-    if stop.load(Ordering::Relaxed) || !wants_floors {
-        return Ok((environment, before));
-    }
-    progress.note("measuring the floor again");
-    Run::new(settings, deployment, stop, progress, measurements).settle();
-    let floors = match RunFloors::measure(workload, &measurements.repeats, folder.path(), stop) {
-        Ok(after) => before.merged(after),
-        Err(FloorError::Stopped) => before,
-        // Keep the measured cells, even though the lower bounds on latency (floors) could not
-        // be measured again after them.
-        Err(error) => {
-            let reason = with_sources(&error);
-            measurements.warnings.push(Warning::background(format!(
-                "the floor was measured only before the cells: {reason}"
-            )));
-            before
-        }
-    };
-    Ok((environment, floors))
-}
-
-/// Measures the floors (lower bounds on latency) before the first cell. They are empty if the run
-/// is stopped meanwhile.
-fn floors_before(
-    workload: &Workload,
-    folder: &Path,
-    stop: &AtomicBool,
-    progress: &Progress,
-) -> Result<RunFloors, FloorError> {
-    progress.note("measuring the floor of this machine: disk and network latency without a broker");
-    match RunFloors::measure(workload, &[], folder, stop) {
-        Err(_) if stop.load(Ordering::Relaxed) => Ok(RunFloors::default()),
-        measured => measured,
-    }
-}
-
-fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
-    devices::precondition(run)?;
+pub(super) fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
     let mut lost = None;
     for round in run.settings.workload.rounds() {
         for (index, block) in run.deployment.blocks(round.blocks).iter().enumerate() {

@@ -1,11 +1,12 @@
-//! Runs a workload while the free space of its local data directories is watched.
+//! Runs workloads while the free space of their local data directories is watched.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
-use super::plan::subject::Subject;
+use super::managed::launch_of;
 use super::progress::Progress;
-use super::run::{self, RunError, Settings};
+use super::run::{RunError, Settings};
+use super::sequence;
 use crate::analysis::results::schema::RunResult;
 use crate::harness::machine::space_watch::{self, Crowded};
 
@@ -18,8 +19,7 @@ pub(crate) enum WatchedError {
     Crowded(#[from] Crowded),
 }
 
-/// Runs the workload like [`run::run`], but ends it early if another program needs the free space.
-/// `stop` is then set until the run has ended, and the result is partial.
+/// Runs one workload that has no other parts, like [`run_all`].
 ///
 /// # Errors
 /// [`WatchedError`] if not even one cell could be measured.
@@ -28,17 +28,26 @@ pub(crate) fn run(
     stop: &AtomicBool,
     progress: &mut Progress,
 ) -> Result<RunResult, WatchedError> {
-    let directories: Vec<_> = match &settings.subject {
-        Subject::Embedded(launch) if launch.hosts.is_none() => {
-            let journals = settings.workload.cluster.journal_directory.as_deref();
-            let data = launch.data_dirs(&settings.workload);
-            data.into_iter().chain(journals).map(Path::to_owned).collect()
-        }
-        Subject::Embedded(_) | Subject::External(..) => Vec::new(),
-    };
+    run_all(std::slice::from_ref(settings), stop, progress, |_| true)
+}
+
+/// Runs `parts` like [`sequence::run`], but ends all of them if another program needs the free
+/// space. `stop` is then set until the run has ended, and the result is partial.
+///
+/// # Errors
+/// [`WatchedError`] if not even one cell of a workload could be measured.
+pub(crate) fn run_all(
+    parts: &[Settings],
+    stop: &AtomicBool,
+    progress: &mut Progress,
+    goes_on: impl FnMut(&RunResult) -> bool,
+) -> Result<RunResult, WatchedError> {
+    let mut directories: Vec<_> = parts.iter().flat_map(local_directories).collect();
+    directories.sort_unstable();
+    directories.dedup();
     let has_measured =
         |result: &RunResult| result.cells.iter().any(|cell| !cell.repeats.is_empty());
-    let measure = || run::run(settings, stop, progress);
+    let measure = || sequence::run(parts, stop, progress, goes_on);
     match space_watch::stopping(&directories, stop, measure).map_err(RunError::Thread)? {
         (outcome, None) => Ok(outcome?),
         (Ok(mut result), Some(crowded)) if has_measured(&result) => {
@@ -47,4 +56,14 @@ pub(crate) fn run(
         }
         (_, Some(crowded)) => Err(crowded.into()),
     }
+}
+
+/// Returns the directories of this machine in which the nodes of `part` store data.
+fn local_directories(part: &Settings) -> Vec<PathBuf> {
+    let launch = launch_of(part);
+    if launch.hosts.is_some() {
+        return Vec::new();
+    }
+    let journals = part.workload.cluster.journal_directory.as_deref();
+    launch.data_dirs(&part.workload).into_iter().chain(journals).map(Path::to_owned).collect()
 }

@@ -4,6 +4,7 @@
 
 mod devices;
 mod library;
+mod parts;
 mod readers;
 mod stalls;
 mod storage;

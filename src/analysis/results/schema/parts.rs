@@ -1,11 +1,11 @@
 //! Joins the results of a workload's parts, which one run measures one after another.
 
-use super::{Cell, RunResult, Status, Workload};
+use super::{Cell, INTERRUPTED, RecordedEnvironment, RunResult, Status, Workload};
 
 impl RunResult {
     /// Appends the cells of `part`, which is the result of the workload's `[[part]]` called `name`.
     pub(crate) fn add_part(&mut self, name: String, part: RunResult) {
-        if self.status == Status::Complete || part.is_interrupted() {
+        if self.status == Status::Complete {
             (self.status, self.status_reason) = (part.status, part.status_reason);
         }
         // An index must be unique, because it names the cell's files and its anchor in the HTML
@@ -24,7 +24,19 @@ impl RunResult {
         self.floors.extend(part.floors);
         self.add_warnings(part.warnings);
         self.differences.merge(&part.differences);
+        add_facts(&mut self.environment, &part.environment);
         self.parts.insert(name, part.workload);
+    }
+
+    /// Makes the result partial, because nothing of the part `name` could be measured.
+    pub(crate) fn add_failed_part(&mut self, name: &str, reason: &str) {
+        self.status = Status::Partial;
+        self.status_reason.get_or_insert(format!("part {name}: {reason}"));
+    }
+
+    /// Records that the run was told to stop, which replaces any other reason of a part.
+    pub(crate) fn interrupt(&mut self) {
+        (self.status, self.status_reason) = (Status::Partial, Some(INTERRUPTED.to_owned()));
     }
 
     /// Returns the settings with which `cell` ran: those of its part, or else the main workload.
@@ -39,6 +51,21 @@ impl RunResult {
     }
 }
 
+/// Adds to `whole` the facts that only a later `part` found: other work on a disk that had been
+/// idle, and the version of Kafka.
+fn add_facts(whole: &mut RecordedEnvironment, part: &RecordedEnvironment) {
+    let mut all = whole.other_work.items().to_vec();
+    for work in part.other_work.items() {
+        if all.iter().all(|earlier| earlier.device != work.device) {
+            all.push(work.clone());
+        }
+    }
+    whole.record_other_work(&all);
+    if !whole.kafka_version.is_recorded() {
+        whole.kafka_version = part.kafka_version.clone();
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -47,6 +74,7 @@ mod tests {
     use flate2::read::GzDecoder;
     use serde_json::{Value, json};
 
+    use super::{RecordedEnvironment, add_facts};
     use crate::analysis::results::described;
     use crate::config::workload::{Workload, input::Input};
 
@@ -64,6 +92,22 @@ mod tests {
             ])
         };
         workload.cells().iter().map(identity).collect()
+    }
+
+    #[test]
+    fn what_a_later_part_finds_belongs_to_the_whole_run() {
+        let mut whole = RecordedEnvironment::from(json!({ "cpu": "a" }));
+        add_facts(&mut whole, &json!({ "cpu": "b" }).into());
+        assert_eq!(whole.to_json(), json!({ "cpu": "a" }));
+
+        let second = json!({ "other_work": [{ "device": "sda" }], "kafka_version": "4.1.0" });
+        let third = json!({ "other_work": [{ "device": "sda" }, { "device": "sdb" }] });
+        for part in [second, third, json!({})] {
+            add_facts(&mut whole, &part.into());
+        }
+        let busy: Vec<_> = whole.other_work.items().iter().map(|work| &work.device).collect();
+        assert_eq!(busy, ["sda", "sdb"]);
+        assert_eq!(whole.kafka_version.text(), Some("4.1.0"));
     }
 
     #[test]

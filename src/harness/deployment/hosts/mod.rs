@@ -297,6 +297,11 @@ impl Hosts {
         self.all("remove the nodes' data", &HostRequest::Remove { prefix: prefix(cluster) })
     }
 
+    /// Removes the data of all nodes and probes, none of which may be running.
+    pub(crate) fn remove_all(&self) -> Result<(), HostError> {
+        self.all("delete the data", &HostRequest::Remove { prefix: String::new() })
+    }
+
     /// Measures the round-trip times from each host to the brokers of `bootstrap`, by running
     /// `ackmark links` there.
     ///

@@ -139,7 +139,7 @@ impl SharedHosts {
 
     /// Deletes the files of all probes and nodes from the hosts. No probe or node may be running.
     pub(crate) fn delete(&self) -> Result<(), RunError> {
-        Ok(self.hosts.all("delete the data", &HostRequest::Remove { prefix: String::new() })?)
+        Ok(self.hosts.remove_all()?)
     }
 }
 

@@ -102,8 +102,9 @@ pub(crate) fn with_retention(
             bytes if bytes == settings.workload.cluster.segment_bytes => String::new(),
             bytes => format!(" and segment_bytes = \"{}\"", show_size(bytes)),
         };
+        let part = workload.part.as_ref().map(|name| format!("part {name}: ")).unwrap_or_default();
         let note = format!(
-            "keeping every record needs {:.1} GB and {:.1} GB are free: running with \
+            "{part}keeping every record needs {:.1} GB and {:.1} GB are free: running with \
              cluster.retention_bytes = \"{}\"{segments}, so old segments are deleted \
              during the measurement",
             short.needed_bytes as f64 / 1e9,

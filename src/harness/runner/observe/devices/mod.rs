@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde::de::DeserializeOwned;
 
 use crate::analysis::results::observed::evidence::PlacementEvidence;
-use crate::config::workload::Workload;
+use crate::config::workload::Cluster;
 use crate::harness::deployment::child::ChildError;
 use crate::harness::deployment::embedded::ClusterError;
 use crate::harness::deployment::layout::{self, Slot};
@@ -32,15 +32,14 @@ use crate::runtime::measure::environment::{DiskIdentity, OtherWork, RecordedEnvi
 use crate::runtime::measure::storage_facts;
 use crate::runtime::measure::warning::{MachineFact, Severity, Warning};
 
-pub(crate) use precondition::precondition;
+pub(crate) use precondition::Ballast;
 
 /// The name under which `cluster.journal_directory` appears in the list of the nodes that use a
 /// device.
 const JOURNALS: &str = "journals";
 
 /// The data directories of a run and their devices, by host. There are none for an external
-/// cluster. Dropping this value frees the preconditioning files and removes the folders that it
-/// created.
+/// cluster. Dropping this value removes the folders that it created.
 #[derive(Default)]
 pub(crate) struct Devices {
     hosts: Vec<Host>,
@@ -135,44 +134,16 @@ impl Host {
 /// Creates the run's folders in the additional data directories, probes all data directories, and
 /// stores the devices and their warnings in the run's measurements.
 pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
-    let Deployment::Managed { launch, folder, hosts } = run.deployment else { return Ok(()) };
+    let Deployment::Managed { launch, hosts, .. } = run.deployment else { return Ok(()) };
     let workload = &run.settings.workload;
     let cluster = &workload.cluster;
-    let mut devices = Devices::default();
-    let mut warnings = Vec::new();
-    if let Some(hosts) = hosts {
-        let slots = layout::slots(cluster, hosts.machines().len());
-        for (index, machine) in hosts.machines().iter().enumerate() {
-            let (remote, connection) = (machine.host(), Connection::Remote(machine.remote.clone()));
-            let mut host = Host::new(Some(remote.address.to_string()), connection);
-            host.cores.clone_from(&machine.facts.topology.cores);
-            let slots: Vec<&Slot> = slots.iter().filter(|slot| slot.host == index).collect();
-            warnings.extend(host.assign(&remote.directories(), &slots));
-            devices.hosts.push(host);
-        }
-    } else {
-        let mut folders = vec![folder.to_owned()];
-        for directory in cluster.more_data_dirs.iter().chain(&cluster.journal_directory) {
-            folders.push(devices.make_folder(directory, folder)?);
-        }
-        let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
-        host.cores = Topology::capture().cores;
-        let directories = launch.data_dirs(workload);
-        warnings.extend(
-            host.assign(&directories, &layout::slots(cluster, 1).iter().collect::<Vec<_>>()),
-        );
-        host.volumes.extend(cluster.journal_directory.iter().map(|directory| Volume {
-            folder: directories.len(),
-            path: directory.display().to_string(),
-            nodes: vec![JOURNALS.to_owned()],
-            ..Volume::default()
-        }));
-        devices.hosts.push(host);
-    }
+    let journals: Vec<&Path> = cluster.journal_directory.as_deref().into_iter().collect();
+    let (mut devices, mut warnings) = Devices::assigned(run.deployment, cluster, &journals)?;
     // If the run measures floors (lower bounds on latency), those cover only one local directory.
     // With several or remote data directories, therefore time a synced write in each.
     let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
-    devices.probe(workload, speed)?;
+    let flushes = workload.matrix.durabilities.iter().any(|mode| mode.is_synced());
+    devices.probe(flushes, speed)?;
     warnings.iter().for_each(|warning| run.progress.note(warning));
     if speed && hosts.is_none() {
         warnings.push(format!("the floors are those of {} only", launch.data_dir.display()));
@@ -215,6 +186,49 @@ pub(crate) fn look_for_other_work(run: &mut Run<'_>) {
 }
 
 impl Devices {
+    /// Assigns the nodes of `cluster` to the data directories, and creates the run's folder in each
+    /// of those and of the local `journals` directories. Also returns a warning for each data
+    /// directory that gets no node.
+    fn assigned(
+        deployment: Deployment<'_>,
+        cluster: &Cluster,
+        journals: &[&Path],
+    ) -> Result<(Devices, Vec<String>), RunError> {
+        let (mut devices, mut warnings) = (Devices::default(), Vec::new());
+        let Deployment::Managed { launch, folder, hosts } = deployment else {
+            return Ok((devices, warnings));
+        };
+        if let Some(hosts) = hosts {
+            let slots = layout::slots(cluster, hosts.machines().len());
+            for (index, machine) in hosts.machines().iter().enumerate() {
+                let (remote, connection) =
+                    (machine.host(), Connection::Remote(machine.remote.clone()));
+                let mut host = Host::new(Some(remote.address.to_string()), connection);
+                host.cores.clone_from(&machine.facts.topology.cores);
+                let slots: Vec<&Slot> = slots.iter().filter(|slot| slot.host == index).collect();
+                warnings.extend(host.assign(&remote.directories(), &slots));
+                devices.hosts.push(host);
+            }
+            return Ok((devices, warnings));
+        }
+        let mut directories = vec![launch.data_dir.as_path()];
+        directories.extend(cluster.more_data_dirs.iter().map(PathBuf::as_path));
+        let mut folders = vec![folder.to_owned()];
+        for directory in directories[1..].iter().chain(journals) {
+            folders.push(devices.make_folder(directory, folder)?);
+        }
+        let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
+        host.cores = Topology::capture().cores;
+        let slots = layout::slots(cluster, 1);
+        warnings.extend(host.assign(&directories, &slots.iter().collect::<Vec<_>>()));
+        for (folder, directory) in (directories.len()..).zip(journals) {
+            let (path, nodes) = (directory.display().to_string(), vec![JOURNALS.to_owned()]);
+            host.volumes.push(Volume { folder, path, nodes, ..Volume::default() });
+        }
+        devices.hosts.push(host);
+        Ok((devices, warnings))
+    }
+
     /// Returns a warning if `placement` has a broker on another NUMA node than its disk.
     pub(crate) fn numa_warning(&self, placement: &PlacementEvidence) -> Option<Warning> {
         let disks: Vec<(&Host, &Volume, DiskIdentity)> = self
@@ -288,8 +302,7 @@ impl Devices {
         Ok(path)
     }
 
-    fn probe(&mut self, workload: &Workload, speed: bool) -> Result<(), ClusterError> {
-        let flushes = workload.matrix.durabilities.iter().any(|mode| mode.is_synced());
+    fn probe(&mut self, flushes: bool, speed: bool) -> Result<(), ClusterError> {
         for host in &mut self.hosts {
             for volume in std::mem::take(&mut host.volumes) {
                 let name = format!("the probe of {}", volume.path);
