@@ -58,10 +58,11 @@ const MODULES: [(&str, &str); 32] = [
     ("harness/faults", "measure config"),
     ("harness/deployment", "measure config machine client faults"),
     // `record` and `storage` read the replicas back, and `wire` asks a cluster about itself.
+    // `protocol` says how a broker divides its open files.
     (
         "harness/runner",
         "record wire engine storage object_storage config machine client driver checker faults \
-         deployment measure results report",
+         deployment measure results report protocol",
     ),
     (
         "harness/components",

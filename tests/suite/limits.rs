@@ -196,6 +196,34 @@ fn with_open_files(limit: &str) -> Command {
 }
 
 #[test]
+fn a_run_has_as_many_producers_as_its_open_files_allow_and_refuses_more() {
+    if !has("prlimit") {
+        return;
+    }
+    let run = |producers: u32| {
+        let folder = temporary();
+        let workload = format!(
+            "name = 'many'\n[load]\nproducers = {producers}\nwarmup = '0s'\nduration = '500ms'\n\
+             repeats = 1\n[matrix]\npartitions = 3\nrate = '500/s'\n"
+        );
+        fs::write(folder.path().join("many.toml"), workload).unwrap();
+        let mut command = with_open_files("512:512");
+        command.args(["run", "many.toml", "--data", ".", "--no-floors"]).current_dir(&folder);
+        let output = command.output().unwrap();
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    // By default, a broker with this limit accepts 32 connections.
+    let (status, said) = run(140);
+    assert_eq!(status, Some(0), "{said}");
+    let (status, said) = run(200);
+    assert_eq!(status, Some(2), "{said}");
+    assert!(
+        said.contains("may have 512 files open") && said.contains("`ulimit -n 1024`"),
+        "{said}"
+    );
+}
+
+#[test]
 fn more_partitions_than_open_files_suffice_for_are_refused_and_the_broker_goes_on() {
     if !has("prlimit") {
         return;

@@ -80,6 +80,7 @@ pub(super) fn broker_config(
         shards: plan.variant.shards,
         idle: plan.variant.idle,
         pin: settings.pin,
+        connections_max: plan.connections_max.unwrap_or(plain.connections_max),
         log: LogConfig {
             durability: plan.durability,
             commit_route: settings.commit_route.under(plan.durability),

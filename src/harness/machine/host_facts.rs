@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 
 use super::cpu::topology::Topology;
@@ -20,6 +21,8 @@ pub(crate) struct HostFacts {
     pub(crate) cpus: f64,
     /// The installed memory, or the memory limit if that is lower.
     pub(crate) memory_bytes: u64,
+    /// The hard limit on open files, if there is one.
+    pub(crate) open_files_max: Option<u64>,
     /// The environment, as stored in a result.
     pub(crate) environment: RecordedEnvironment,
     /// The host's warnings, except those that depend on the build, the number of processes or their
@@ -39,8 +42,8 @@ impl HostFacts {
         }
     }
 
-    /// Reads only the kernel id, the CPUs and the memory. The environment and its warnings stay
-    /// empty, because they require a trial write.
+    /// Reads only the kernel id, the CPUs, the memory and the limit on open files. The environment
+    /// and its warnings stay empty, because they require a trial write.
     pub(crate) fn size() -> HostFacts {
         let limits = LimitFacts::capture();
         HostFacts {
@@ -48,6 +51,7 @@ impl HostFacts {
             topology: Topology::capture(),
             cpus: super::effective_cpus(&CpuFacts::capture(), &limits).unwrap_or(1.0),
             memory_bytes: host_limits::memory_bytes().unwrap_or(u64::MAX),
+            open_files_max: getrlimit(Resource::Nofile).maximum,
             ..HostFacts::default()
         }
     }

@@ -15,7 +15,7 @@ use crate::runtime::measure::warning::Warning;
 use super::managed::{self, Places, Shared, launch_of};
 use super::observe::devices::Ballast;
 use super::plan::subject::UnfitError;
-use super::plan::{engines, space};
+use super::plan::{engines, open_files, space};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::run::{RunError, Settings};
@@ -88,6 +88,9 @@ fn connect(
     check_each(parts, |part| Ok(launch_of(part).check(&part.workload)?))?;
     progress.note(&format!("copying this program to {} hosts", file.hosts.len()));
     let hosts = Hosts::prepare(file, &launch.executable, &parts[0].run_id)?;
+    check_each(parts, |part| {
+        Ok(open_files::check(&part.workload, Some(&hosts)).map_err(UnfitError::from)?)
+    })?;
     check_each(parts, |part| Ok(hosts.reserve(&part.workload.cluster, stop).map(drop)?))?;
     Ok(Some(hosts))
 }

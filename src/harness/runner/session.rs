@@ -33,8 +33,8 @@ pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
 pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;
-use super::plan::subject::{LaunchOptions, RunFolder, Subject};
-use super::plan::{engines, space};
+use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
+use super::plan::{engines, open_files, space};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Measurements, Origin};
@@ -113,6 +113,7 @@ impl Session {
             return Ok(launch.check_support(workload)?);
         };
         LaunchOptions { hosts: Some(file.clone()), ..launch.clone() }.check(workload)?;
+        open_files::check(workload, Some(hosts)).map_err(UnfitError::from)?;
         hosts.reserve(&workload.cluster, &AtomicBool::new(false))?;
         Ok(())
     }

@@ -39,6 +39,8 @@ pub struct Plan<'a> {
     pub fault_control: bool,
     /// Whether brokers serve consumer groups that use the KIP-848 rebalance protocol.
     pub reconciles: bool,
+    /// The brokers' limit on connections, if the load needs more than their default.
+    pub connections_max: Option<usize>,
     /// The size of each broker's loop disk, in bytes, or `None` for no loop disks. A loop disk
     /// allows the loss of the page cache to be simulated.
     pub loop_disk_bytes: Option<u64>,
@@ -68,6 +70,7 @@ impl<'a> Plan<'a> {
             relayed: false,
             fault_control: false,
             reconciles: workload.group.as_ref().is_some_and(GroupExperiment::reconciles),
+            connections_max: None,
             loop_disk_bytes: None,
             metrics: None,
             kafka: None,

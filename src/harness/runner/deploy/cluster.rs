@@ -21,9 +21,8 @@ use crate::harness::machine::owned_folder::remove_tree;
 use crate::harness::runner::load::{BlockRun, Run, slices};
 use crate::harness::runner::observe::isr_events::IsrEvents;
 use crate::harness::runner::observe::{hung_disks, links};
-use crate::harness::runner::plan::cell;
-use crate::harness::runner::plan::space;
 use crate::harness::runner::plan::subject::{LaunchOptions, UnfitError};
+use crate::harness::runner::plan::{cell, open_files, space};
 use crate::harness::runner::run::RunError;
 use crate::kafka::types::SystemKind;
 use crate::runtime::measure::clocks::ClockHistory;
@@ -287,6 +286,11 @@ impl<'a> Run<'a> {
             relayed: workload.faults.iter().any(Fault::is_of_network),
             fault_control: workload.faults.iter().any(|fault| fault.kind.is_ordered()),
             reconciles: workload.group.as_ref().is_some_and(GroupExperiment::reconciles),
+            connections_max: open_files::raised_connections_max(
+                workload,
+                block,
+                self.deployment.hosts(),
+            ),
             loop_disk_bytes: loses_page_cache.then_some(loop_disk_bytes),
             metrics: launch.metrics,
             kafka: launch.kafka.as_ref().filter(|_| block.system == SystemKind::Kafka),

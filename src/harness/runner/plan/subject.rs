@@ -23,6 +23,7 @@ use crate::load::client::run_topics::RunTopics;
 use crate::runtime::engine::uring;
 use crate::runtime::measure::warning::Warning;
 
+use super::open_files::{self, TooFewFiles};
 use super::{cell, differences};
 
 /// The system under test.
@@ -64,6 +65,9 @@ pub enum UnfitError {
     /// The data directory is too small.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
+    /// The limit on open files is too low.
+    #[error(transparent)]
+    Files(#[from] TooFewFiles),
     /// The data directory does not support O_DIRECT.
     #[error("durability {mode} was requested, but {source}")]
     Direct {
@@ -156,6 +160,7 @@ impl LaunchOptions {
             }
             return Ok(());
         }
+        open_files::check(workload, None)?;
         let names_rings = workload.names_engine && workload.matrix.engines != [Engine::Epoll];
         if names_rings || !uring::is_denied() {
             // Each producer thread may have a consumer thread beside it.
@@ -316,12 +321,14 @@ pub(crate) fn probe_external(
 }
 
 /// Checks that the cluster supports every topic setting for which the workload's matrix lists
-/// several values, and those that the cells' labels promise.
+/// several values, and those that the cells' labels promise. Also checks that the load generator
+/// may open its connections.
 ///
 /// # Errors
-/// [`UnfitError::Untold`], [`UnfitError::Differs`].
+/// [`UnfitError::Untold`], [`UnfitError::Differs`], [`UnfitError::Files`].
 pub(crate) fn check_factors(workload: &Workload, external: &External) -> Result<(), UnfitError> {
     let matrix = &workload.matrix;
+    open_files::check_generator(workload, external.broker_addresses().len())?;
     let counts = [matrix.hwm_gates.len(), matrix.isr_waits.len(), matrix.isr_expands.len()];
     for ((key, setting), count) in differences::RULES.into_iter().zip(counts) {
         if count > 1 && !external.knows(setting) {
