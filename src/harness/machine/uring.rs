@@ -65,7 +65,8 @@ pub enum UringUnavailable {
     #[error(
         "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
          limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
-         `ulimit -l {}` or LimitMEMLOCK; see docs/guides/troubleshooting.md",
+         `ulimit -l {}` or LimitMEMLOCK, or use fewer shards and load generator threads if there \
+         are several; see docs/guides/troubleshooting.md",
         rings * ring_kibibytes(),
         rings * ring_kibibytes()
     )]
@@ -111,6 +112,21 @@ pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
             IoUring::builder().setup_single_issuer().setup_defer_taskrun().build(TRIAL_ENTRIES),
         ),
     })
+}
+
+/// Returns how many of `wanted` rings can exist at the same time before locked memory runs out. Only
+/// a trial can tell, because not every kernel charges rings to that limit. Any other obstacle is left
+/// for [`uring_available`] to report.
+pub(crate) fn rings_within_locked_memory(wanted: usize) -> usize {
+    let mut rings = Vec::new();
+    while rings.len() < wanted {
+        match trial_ring_once_released() {
+            Ok(ring) => rings.push(ring),
+            Err(error) if error.raw_os_error() == Some(libc::ENOMEM) => return rings.len(),
+            Err(_) => break,
+        }
+    }
+    wanted
 }
 
 /// Returns the locked memory that one ring needs, in KiB. That is at least two pages, because a

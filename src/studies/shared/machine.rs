@@ -72,6 +72,11 @@ pub(crate) trait Machine {
         None
     }
 
+    /// Returns how many of `wanted` rings of `io_uring` fit into this machine's locked memory.
+    fn rings_available(&self, wanted: usize) -> usize {
+        wanted
+    }
+
     /// Checks that `rings` rings of `io_uring` can be set up on this machine.
     fn check_rings(&self, rings: usize) -> Result<()>;
     /// Checks that `workload` can run, without starting anything.

@@ -24,6 +24,7 @@ use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::machine::samplers::monitor::Directory;
 use crate::harness::machine::scratch::Scratch;
 use crate::harness::machine::space_watch;
+use crate::harness::machine::uring::rings_within_locked_memory;
 use crate::harness::machine::{UringUnavailable, uring_available};
 use crate::harness::machine::{aftermath, direct_io, drop_cached, owned_folder, write_back};
 use crate::harness::runner::interference::Interference;
@@ -302,6 +303,10 @@ impl Machine for RealMachine {
 
     fn quiet_time(&self) -> Duration {
         aftermath::quiet_time(self.hosts.is_some())
+    }
+
+    fn rings_available(&self, wanted: usize) -> usize {
+        rings_within_locked_memory(wanted)
     }
 
     fn check_rings(&self, rings: usize) -> Result<()> {

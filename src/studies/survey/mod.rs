@@ -12,6 +12,7 @@ pub(crate) mod preview;
 pub(crate) mod room;
 mod searching;
 mod sessions;
+mod shards;
 mod steps;
 
 use std::collections::BTreeSet;
@@ -111,7 +112,7 @@ pub(crate) fn run_on(
     let other_work = machine.other_work(request.budget, interrupt);
     let (host, drive) = sizing::probe(options, &mut probes, drives)?;
     let drive = Drive { other_work, ..drive };
-    let steps = plan(request, probes, (&host, drive), devices, started_at)?;
+    let steps = plan(request, probes, (&host, &drive), devices, &started_at)?;
     let mut runner = Runner { request, interrupt, say, steps };
     if let (Some(need), Some(goal)) = (&options.need, options.goal)
         && !runner.steps.planner.record.drive.is_memory
@@ -142,10 +143,32 @@ pub(crate) fn run_on(
 fn plan<'a>(
     request: &'a Request,
     probes: Probes<'a>,
+    (host, drive): (&Host, &Drive),
+    devices: usize,
+    started_at: &str,
+) -> Result<Steps<'a>, SurveyError> {
+    let earlier = request.earlier.as_ref().map(|(_, record)| record.plan.shards);
+    let named = earlier.or(request.options.sizes.shards);
+    let with_shards = |shards: Option<u8>| {
+        new_planner(request, &probes, (host, drive.clone()), devices, started_at.into(), shards)
+    };
+    let mut planner = with_shards(named)?;
+    if named.is_none() && probes.machine.hosts().is_none() {
+        let available = |wanted| probes.machine.rings_available(wanted);
+        planner = shards::within_locked_memory(planner, available, |n| with_shards(Some(n)))?;
+    }
+    Ok(Steps::new(planner, probes))
+}
+
+/// Returns the planner for brokers with `shards` shards, or else with as many as suit the host.
+fn new_planner<'a>(
+    request: &'a Request,
+    probes: &Probes<'a>,
     (host, drive): (&Host, Drive),
     devices: usize,
     started_at: String,
-) -> Result<Steps<'a>, SurveyError> {
+    shards: Option<u8>,
+) -> Result<Planner<'a>, SurveyError> {
     let options = &request.options;
     let modes = modes(options.need.as_ref(), probes.machine)?;
     let total = Cost { seconds: request.budget.as_secs_f64(), bytes: write_cap(options, devices)? };
@@ -153,7 +176,6 @@ fn plan<'a>(
     budget.sync_s = drive.sync_ms().unwrap_or(0.0) / 1e3;
     budget.cpu_share = host.cpus.min(1.0);
     let earlier = request.earlier.as_ref().map(|(_, record)| record);
-    let shards = earlier.map(|record| record.plan.shards).or(options.sizes.shards);
     let sizes = Sizes { shards, ..options.sizes };
     let plan = sizing::beside_driver(Plan::new(host, &budget, sizes), sizes, probes.machine);
     let loads = earlier.map_or(plan, |record| record.plan);
@@ -213,9 +235,9 @@ fn plan<'a>(
         memory_bytes: host.memory_bytes,
         run_s: VERDICT_S_MIN,
     };
-    let mut planner = Planner::new(request, &probes, site, record, budget, peak);
+    let mut planner = Planner::new(request, probes, site, record, budget, peak);
     planner.widen_for_verdict();
-    Ok(Steps::new(planner, probes))
+    Ok(planner)
 }
 
 /// Returns the modes to measure: the standard ones that these disks support, and those that `need`

@@ -232,9 +232,14 @@ impl<'a> Planner<'a> {
         self.parts(step, &site).into_iter().try_for_each(check)
     }
 
-    /// Checks that the locked-memory limit allows the `io_uring` rings of all clusters that run at
-    /// the same time in any of `steps`.
+    /// Checks that the locked-memory limit allows the `io_uring` rings of `steps`.
     pub(super) fn check_locked_memory(&self, steps: &[Step]) -> Result<(), SurveyError> {
+        self.machine.check_rings(self.rings(steps))
+    }
+
+    /// Returns the most `io_uring` rings that the load generator and the clusters on this machine
+    /// have at one time in any of `steps`.
+    pub(super) fn rings(&self, steps: &[Step]) -> usize {
         let of_step = |step: &Step| {
             let workloads = self.workloads(*step, &self.site);
             let (kept, passing): (Vec<_>, Vec<_>) =
@@ -248,7 +253,7 @@ impl<'a> Planner<'a> {
         let brokers =
             if self.machine.hosts().is_none() { steps.iter().map(of_step).max() } else { None };
         let driver = 2 * usize::from(self.record.plan.driver_threads);
-        self.machine.check_rings(brokers.unwrap_or(0) + driver)
+        brokers.unwrap_or(0) + driver
     }
 
     pub(super) fn guess(&self, step: Step) -> Cost {

@@ -189,7 +189,7 @@ fn draft<'a>(
     let probes = Probes::new(machine, write_cap(options, devices)?);
     let (drive, assumption) = assumed_drive(request, devices);
     let host = sizing::describe(std::slice::from_ref(facts), free_bytes, &drive, options);
-    let steps = plan(request, probes, (&host, drive), devices, String::new())?;
+    let steps = plan(request, probes, (&host, &drive), devices, "")?;
     steps.planner.budget.steps.iter().try_for_each(|step| steps.planner.parse(*step))?;
     let mut runner = Runner { request, interrupt: &NEVER, say: &|_| {}, steps };
     let schedule = runner.fit_writes();

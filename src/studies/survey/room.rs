@@ -244,7 +244,7 @@ mod tests {
     use crate::studies::shared::real::RealMachine;
     use crate::studies::shared::request::{Options, Request};
     use crate::studies::shared::sizing;
-    use crate::studies::survey::plan;
+    use crate::studies::survey::new_planner;
 
     const AMPLE: u64 = 1 << 40;
     /// The free bytes of an empty ext4 file system of 2 GiB.
@@ -272,7 +272,8 @@ mod tests {
         let host = sizing::describe(&[facts], free_bytes, &drive, &request.options);
         let machine = RealMachine::unopened(&request);
         let probes = Probes::new(&machine, 0.0);
-        let mut steps = plan(&request, probes, (&host, drive), 1, String::new()).unwrap();
+        let planner = new_planner(&request, &probes, (&host, drive), 1, String::new(), None);
+        let mut steps = Steps::new(planner.unwrap(), probes);
         let all = steps.planner.budget.steps.clone();
         look(&mut steps, &all)
     }
