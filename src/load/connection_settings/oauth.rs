@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hyper::Uri;
+use reqwest::Url;
 use rustls::RootCertStore;
 use serde_json::Value;
 
@@ -75,7 +75,7 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
         Some(("https", _)) => endpoint_tls(file, tls)?.into_iter().map(Some).collect(),
         _ => return Err(failed("must begin with https://, http:// or file:".to_owned())),
     };
-    let parsed = location.parse::<Uri>().map_err(|error| failed(format!("not a URL: {error}")))?;
+    let parsed = location.parse::<Url>().map_err(|error| failed(format!("not a URL: {error}")))?;
     let endpoint = endpoint(file, parsed)?;
     let mut errors = Vec::new();
     for tls in candidates {
@@ -122,7 +122,7 @@ fn refuse_remaining(file: &Properties) -> Result<(), String> {
 }
 
 /// Takes the client credentials, parameters and timeouts of the token endpoint at `url` from `file`.
-fn endpoint(file: &mut Properties, url: Uri) -> Result<Endpoint, String> {
+fn endpoint(file: &mut Properties, url: Url) -> Result<Endpoint, String> {
     let id = file.take_any(
         &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"],
         &["clientId", "oauth.client.id"],
