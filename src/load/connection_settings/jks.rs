@@ -14,9 +14,8 @@ const DAMAGED: &str = "the JKS file is truncated or damaged";
 
 type Parsed<T> = Result<T, &'static str>;
 
-/// Parses a JKS file. With a key password, returns the private key and its certificate chain;
-/// otherwise returns the certificate of every entry. As in Java, the checksum is verified only if
-/// there is a store password.
+/// Parses a JKS file. The private keys are read only if there is a key password. As in Java, the
+/// checksum is verified only if there is a store password.
 pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Parsed<Keystore> {
     let (content, checksum) = bytes.split_last_chunk::<SHA1_OUTPUT_LEN>().ok_or(DAMAGED)?;
     if let Some(password) = &passwords.store
@@ -26,7 +25,7 @@ pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Parsed<Keystore> {
     }
     let mut reader = Reader(content);
     reader.take(MAGIC.len())?;
-    let (mut all, mut identity) = (Keystore::default(), None);
+    let mut all = Keystore::default();
     for _ in 0..reader.number(4)? {
         let kind = reader.number(4)?;
         let (_alias, _created) = (reader.sized(2)?, reader.take(8)?);
@@ -39,13 +38,10 @@ pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Parsed<Keystore> {
             (0..reader.number(4)?).map(|_| reader.certificate()).collect::<Parsed<_>>()?;
         all.certificates.extend(certificates.first().cloned());
         if let Some(password) = &passwords.key {
-            let key = Some(decrypt(protected, password)?);
-            if identity.replace(Keystore { certificates, key }).is_some() {
-                return Err("has several private keys: must have one");
-            }
+            all.identities.push((certificates, decrypt(protected, password)?));
         }
     }
-    Ok(identity.unwrap_or(all))
+    Ok(all)
 }
 
 /// Decrypts a private key. `protected` is an `EncryptedPrivateKeyInfo` whose data consists of a

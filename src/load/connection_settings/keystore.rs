@@ -12,8 +12,9 @@ use p12_keystore::error::Error as Pkcs12Error;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::jks;
+use super::{chain, jks};
 use crate::config::files;
+use crate::runtime::engine::tls::Identity;
 use crate::runtime::measure::threads;
 
 /// The DER tag of a sequence, which is the first byte of a PKCS #12 file.
@@ -28,10 +29,14 @@ pub(super) struct Passwords {
 
 #[derive(Default)]
 pub(super) struct Keystore {
-    /// The certificates. If there is a private key, its chain comes first.
     pub(super) certificates: Vec<CertificateDer<'static>>,
-    pub(super) key: Option<PrivateKeyDer<'static>>,
+    /// Each private key with its chain. A chain is empty if the store lacks the key's certificate.
+    pub(super) identities: Vec<Identity>,
 }
+
+/// The certificates or the private keys of a PKCS #12 store, each with the `localKeyID` that pairs a
+/// key with its certificate.
+type Bags<T> = Vec<(Option<Vec<u8>>, T)>;
 
 impl Keystore {
     pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Result<Keystore, String> {
@@ -48,9 +53,9 @@ impl Keystore {
         let password = passwords.key.as_deref();
         let password =
             password.ok_or("the key is encrypted: set ssl.key.password in --command-config")?;
-        let key = Keystore::from_pem(&openssl(&["pkey"], pem.as_bytes(), password)?)?.key;
+        let key = PrivateKeyDer::from_pem_slice(&openssl(&["pkey"], pem.as_bytes(), password)?);
         let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
-        Ok(Keystore { certificates: certificates.collect(), key })
+        Ok(Keystore::of_chain(certificates.collect(), key.ok()))
     }
 
     fn from_pkcs12(bytes: &[u8], password: &str) -> Result<Keystore, String> {
@@ -66,7 +71,7 @@ impl Keystore {
                 let pem = openssl(&["pkcs12", "-nodes"], bytes, password).or_else(|error| {
                     openssl(&["pkcs12", "-nodes", "-legacy"], bytes, password).map_err(|_| error)
                 })?;
-                Keystore::from_pem(&pem)
+                Keystore::from_printed_bags(&String::from_utf8_lossy(&pem))
             }
         }
     }
@@ -74,25 +79,57 @@ impl Keystore {
     fn from_pem(pem: &[u8]) -> Result<Keystore, String> {
         let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem).collect();
         let certificates = certificates.map_err(|_| "its PEM text is truncated or damaged")?;
-        Ok(Keystore { certificates, key: PrivateKeyDer::from_pem_slice(pem).ok() })
+        Ok(Keystore::of_chain(certificates, PrivateKeyDer::from_pem_slice(pem).ok()))
+    }
+
+    /// Reads the output of `openssl pkcs12`, in which each bag's attributes precede its PEM text.
+    fn from_printed_bags(text: &str) -> Result<Keystore, String> {
+        let (mut certificates, mut keys) = (Bags::new(), Bags::new());
+        for bag in text.split("Bag Attributes") {
+            let id = bag.lines().find_map(|line| line.trim().strip_prefix("localKeyID:"));
+            let id = id.map(|id| id.as_bytes().to_vec());
+            let read = Keystore::from_pem(bag.as_bytes())?;
+            certificates.extend(read.certificates.into_iter().map(|one| (id.clone(), one)));
+            keys.extend(read.identities.into_iter().map(|(_, key)| (id.clone(), key)));
+        }
+        Ok(Keystore::of_bags(&certificates, keys))
+    }
+
+    fn of_chain(
+        certificates: Vec<CertificateDer<'static>>,
+        key: Option<PrivateKeyDer<'static>>,
+    ) -> Keystore {
+        let identities = key.map(|key| (certificates.clone(), key)).into_iter().collect();
+        Keystore { certificates, identities }
+    }
+
+    /// Gives each key the chain of the certificate with the same id. A key without an id belongs to
+    /// the first certificate.
+    fn of_bags(
+        bags: &Bags<CertificateDer<'static>>,
+        keys: Bags<PrivateKeyDer<'static>>,
+    ) -> Keystore {
+        let certificates: Vec<_> = bags.iter().map(|(_, one)| one.clone()).collect();
+        let identities = keys.into_iter().map(|(id, key)| {
+            let leaf = bags.iter().find(|(own, _)| id.is_some() && *own == id).or(bags.first());
+            (leaf.map(|(_, leaf)| chain::of(leaf, &certificates)).unwrap_or_default(), key)
+        });
+        let identities = identities.collect();
+        Keystore { certificates, identities }
     }
 }
 
-/// Takes the archive's first private key, and all its certificates with that key's own first.
 impl From<Pkcs12Archive> for Keystore {
     fn from(archive: Pkcs12Archive) -> Keystore {
-        let first = archive.keys.first();
-        let id = first.and_then(|bag| bag.local_key_id.as_ref()).map(|id| &id.0);
-        let (own, others): (Vec<_>, Vec<_>) =
-            archive.certs.iter().partition(|bag| id.is_some() && bag.local_key_id.as_ref() == id);
-        Keystore {
-            certificates: own
-                .iter()
-                .chain(&others)
-                .map(|bag| bag.cert.as_der().to_vec().into())
-                .collect(),
-            key: first.map(|bag| PrivateKeyDer::Pkcs8(bag.key.as_der().to_vec().into())),
-        }
+        let certificates = archive
+            .certs
+            .into_iter()
+            .map(|bag| (bag.local_key_id, CertificateDer::from(bag.cert.as_der().to_vec())));
+        let keys = archive.keys.into_iter().map(|bag| {
+            let key = PrivateKeyDer::Pkcs8(bag.key.as_der().to_vec().into());
+            (bag.local_key_id.map(|id| id.0), key)
+        });
+        Keystore::of_bags(&certificates.collect(), keys.collect())
     }
 }
 
@@ -151,16 +188,33 @@ mod tests {
         fs::read(format!("fixtures/keystores/{name}")).unwrap()
     }
 
-    /// Checks that the key of `store` can sign for its first certificate.
+    /// Checks that `store` has a key, and that each key can sign for the leaf of its chain.
     fn assert_usable(store: Keystore) {
-        let key = ec_key::completed(store.key.unwrap(), &store.certificates[0]).unwrap();
-        Tls::new(
-            rustls::RootCertStore::empty(),
-            Some((store.certificates, key)),
-            true,
-            cipher_suites(),
-        )
-        .unwrap();
+        assert!(!store.identities.is_empty());
+        for (chain, key) in store.identities {
+            let key = ec_key::completed(key, &chain[0]).unwrap();
+            Tls::new(rustls::RootCertStore::empty(), vec![(chain, key)], true, cipher_suites())
+                .unwrap();
+        }
+    }
+
+    #[test]
+    fn each_key_of_a_pkcs12_store_gets_only_its_own_chain() {
+        let bytes = fixture("two-keys.p12");
+        let printed = openssl(&["pkcs12", "-nodes"], &bytes, "changeit").unwrap();
+        let printed = Keystore::from_printed_bags(str::from_utf8(&printed).unwrap());
+        for store in [open(&bytes, "changeit").unwrap(), printed.unwrap()] {
+            let lengths: Vec<_> = store.identities.iter().map(|(chain, _)| chain.len()).collect();
+            assert_eq!((lengths, store.certificates.len()), (vec![1, 1], 2));
+            assert_usable(store);
+        }
+    }
+
+    #[test]
+    fn a_jks_store_may_have_two_keys() {
+        let store = open(&fixture("two-keys.jks"), "changeit").unwrap();
+        assert_eq!(store.identities.len(), 2);
+        assert_usable(store);
     }
 
     #[test]
@@ -171,9 +225,10 @@ mod tests {
             assert_usable(read(name));
         }
         let trusted = read("trust.p12");
-        assert_eq!((trusted.certificates, trusted.key), (read("client.p12").certificates, None));
-        let mismatch =
-            ec_key::completed(read("p384.p12").key.unwrap(), &read("trust.p12").certificates[0]);
+        assert_eq!(trusted.certificates, read("client.p12").certificates);
+        assert!(trusted.identities.is_empty());
+        let (_, key) = read("p384.p12").identities.remove(0);
+        let mismatch = ec_key::completed(key, &trusted.certificates[0]);
         assert_eq!(mismatch, Err(rustls::InconsistentKeys::KeyMismatch.into()));
     }
 
@@ -221,7 +276,7 @@ mod tests {
         for separator in ["\r\n", " ", ""] {
             let store = open(pem.replace('\n', separator).as_bytes(), "").unwrap();
             assert_eq!(store.certificates, [made.cert.der().clone()]);
-            assert_eq!(store.key.unwrap().secret_der(), made.signing_key.serialize_der());
+            assert_eq!(store.identities[0].1.secret_der(), made.signing_key.serialize_der());
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Builds the settings for connecting to a cluster (addresses, TLS and the SASL login) from the
 //! user's options and a Kafka `client.properties` file. An option overrides the file.
 
+mod chain;
 mod cipher_suites;
 mod ec_key;
 mod jks;

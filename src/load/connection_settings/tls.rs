@@ -71,13 +71,12 @@ impl TlsOptions {
             suites = cipher_suites::allowed(&list, &suites)?;
         }
         let authorities = self.authorities(file)?;
-        let (origin, identity) = self.identity(file)?.unzip();
+        let (origin, identities) = self.identities(file)?.unzip();
         let origin = origin.as_deref().unwrap_or("--tls");
-        let identity =
-            identity.map(|(chain, key)| ec_key::completed(key, &chain[0]).map(|key| (chain, key)));
-        let tls = identity
-            .transpose()
-            .and_then(|identity| Tls::new(authorities, identity, verifies_names, suites));
+        let completed =
+            |(chain, key): Identity| ec_key::completed(key, &chain[0]).map(|key| (chain, key));
+        let identities: Result<_, _> = identities.into_iter().flatten().map(completed).collect();
+        let tls = identities.and_then(|all| Tls::new(authorities, all, verifies_names, suites));
         tls.map(Some).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 format!("{origin}: the private key does not belong to the first certificate")
@@ -106,23 +105,32 @@ impl TlsOptions {
         Trust::configured(store.certificates).map_err(|error| format!("{origin}: {error}"))
     }
 
-    fn identity(&self, file: &mut Properties) -> Result<Option<(String, Identity)>, String> {
+    /// Returns the client's identities, each with a certificate, and their origin for messages.
+    fn identities(&self, file: &mut Properties) -> Result<Option<(String, Vec<Identity>)>, String> {
         let [store, key] = ["ssl.keystore.password", "ssl.key.password"]
             .map(|key| file.take(key).as_ref().map(Setting::text).transpose());
         let (store, key) = (store?, key?);
         let passwords = Passwords { key: key.or(store.clone()), store };
         let flag = ("--tls-cert", self.tls_cert.as_deref());
-        let Some((origin, chain)) = load(flag, file, CHAIN, &passwords)? else { return Ok(None) };
-        if chain.certificates.is_empty() {
+        let Some((origin, store)) = load(flag, file, CHAIN, &passwords)? else { return Ok(None) };
+        let Keystore { certificates, mut identities } = store;
+        if certificates.is_empty() {
             return Err(format!("{origin}: {NO_CERTIFICATE}"));
         }
-        let key = match load(("--tls-key", self.tls_key.as_deref()), file, KEY, &passwords)? {
-            Some((origin, store)) => store.key.ok_or(format!("{origin}: has no private key")),
-            None => chain.key.ok_or(format!(
+        identities.retain(|(chain, _)| !chain.is_empty());
+        let flag = ("--tls-key", self.tls_key.as_deref());
+        if let Some((origin, store)) = load(flag, file, KEY, &passwords)? {
+            let first = store.identities.into_iter().next();
+            let (_, key) = first.ok_or(format!("{origin}: has no private key"))?;
+            let chain = identities.into_iter().next().map_or(certificates, |(chain, _)| chain);
+            identities = vec![(chain, key)];
+        }
+        if identities.is_empty() {
+            return Err(format!(
                 "{origin}: has no private key: pass --tls-key FILE, or set ssl.key.location"
-            )),
-        };
-        Ok(Some((origin, (chain.certificates, key?))))
+            ));
+        }
+        Ok(Some((origin, identities)))
     }
 }
 

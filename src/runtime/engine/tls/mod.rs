@@ -3,6 +3,7 @@
 //!
 //! A plaintext connection has no `Session`, and pays only for checking that.
 
+mod identities;
 #[cfg(test)]
 mod tests;
 mod verifier;
@@ -15,13 +16,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::pki_types::ServerName;
 use rustls::{
-    AlertDescription, CertificateError, ClientConfig, ClientConnection, InconsistentKeys,
-    RootCertStore, SupportedCipherSuite,
+    AlertDescription, CertificateError, ClientConfig, ClientConnection, RootCertStore,
+    SupportedCipherSuite,
 };
 
+use self::identities::Identities;
+pub(crate) use self::identities::Identity;
 pub(crate) use self::verifier::Trust;
 use self::verifier::Verifier;
 use super::framing::{FrameReader, SendQueue};
@@ -39,9 +41,6 @@ pub(crate) const CLIENT_CERTIFICATE_HINT: &str =
 pub(crate) const ALGORITHM_HINT: &str = "; supported are RSA from 2048 bits, ECDSA P-256 and P-384, \
     and Ed25519, but not P-521, Ed448, DSA or SHA-1: use a certificate of a supported type, or \
     connect through a TLS proxy such as stunnel";
-
-/// A client's certificate chain, leaf first, and its private key.
-pub(crate) type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 /// Returns every cipher suite that a client can offer, each of which belongs to one version of TLS.
 pub(crate) fn cipher_suites() -> Vec<SupportedCipherSuite> {
@@ -72,38 +71,27 @@ impl Tls {
     /// # Errors
     /// Fails if rustls was built without a usable TLS version.
     pub fn trusting(authorities: RootCertStore) -> Result<Tls, rustls::Error> {
-        Tls::new(authorities, None, true, cipher_suites())
+        Tls::new(authorities, Vec::new(), true, cipher_suites())
     }
 
-    /// Creates settings like [`Tls::trusting`], which also present `identity` to peers that ask for
-    /// a client certificate, and offer only `cipher_suites` and their versions of TLS.
+    /// Creates settings like [`Tls::trusting`], which also present one of `identities` to peers
+    /// that ask for a client certificate, and offer only `cipher_suites` and their versions of
+    /// TLS.
     pub(crate) fn new(
         trust: impl Into<Trust>,
-        identity: Option<Identity>,
+        identities: Vec<Identity>,
         verifies_names: bool,
         cipher_suites: Vec<SupportedCipherSuite>,
     ) -> Result<Tls, rustls::Error> {
         let provider = CryptoProvider { cipher_suites, ..provider() };
-        let keys = provider.key_provider;
+        let identities = Identities::load(identities, provider.key_provider)?;
         let algorithms = provider.signature_verification_algorithms;
         let verifier = Verifier { trust: trust.into(), verifies_names, algorithms };
-        let builder = ClientConfig::builder_with_provider(Arc::new(provider))
+        let config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_safe_default_protocol_versions()?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
-        let config = match identity {
-            Some((chain, key)) => {
-                let key = CertifiedKey::new(chain, keys.load_private_key(key)?);
-                // Only a definite mismatch is refused, and other errors are left to the peer. Kafka
-                // accepts the X.509 v1 certificates of `openssl x509 -req`, which rustls cannot
-                // parse.
-                if key.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
-                    return Err(InconsistentKeys::KeyMismatch.into());
-                }
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
-            }
-            None => builder.with_no_client_auth(),
-        };
+            .with_custom_certificate_verifier(Arc::new(verifier))
+            .with_client_cert_resolver(Arc::new(identities));
         Ok(Tls {
             config: Arc::new(config),
             names: Arc::default(),

@@ -5,8 +5,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use rustls::client::danger::ServerCertVerifier as _;
-use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::{Connection, ServerConfig, ServerConnection, version};
 
 use super::x509::Certificate;
@@ -83,7 +83,7 @@ impl Pki {
 
     fn tls(&self, trusted: &str, verifies_names: bool) -> Tls {
         let trust = Trust::configured(self.certificates(trusted)).unwrap();
-        Tls::new(trust, None, verifies_names, cipher_suites()).unwrap()
+        Tls::new(trust, Vec::new(), verifies_names, cipher_suites()).unwrap()
     }
 
     fn refusal(&self, chain: &str, trusted: &str, host: &str) -> String {
