@@ -21,12 +21,12 @@ const PREFIX_LENGTH_MAX: usize = 150;
 pub(super) struct TopicFlags {
     /// Send the load to this existing topic, which requires only the Write, Read and Describe
     /// permissions. The topic is never created, altered or deleted, and the generated records stay
-    /// in it. It must contain no records other than ackmark's
+    /// in it. It must contain no records other than ackmark's, and no consumer group may read it
     #[arg(long, value_name = "NAME", value_parser = name)]
     #[arg(conflicts_with_all = ["topic_prefix", "topic_config", "keep_topics"])]
     topic: Option<String>,
-    /// Write to --topic even if it contains other records or cannot be read. Its consumers will
-    /// receive the generated records, and that cannot be undone
+    /// Write to --topic even if it has other records or consumer groups, or cannot be read. Its
+    /// consumers will receive the generated records, and that cannot be undone
     #[arg(long, requires = "topic")]
     #[arg(conflicts_with_all = ["topic_prefix", "topic_config", "keep_topics"])]
     mix_records: bool,

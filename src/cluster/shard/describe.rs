@@ -121,7 +121,12 @@ impl Shard {
                 .iter_mut()
                 .for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
         }
+        let operations = match request.include_cluster_authorized_operations {
+            true => CLUSTER_OPERATIONS,
+            false => OPERATIONS_UNKNOWN,
+        };
         MetadataResponse::default()
+            .with_cluster_authorized_operations(operations)
             .with_brokers(brokers.collect())
             .with_cluster_id(Some(self.config.cluster_id.clone().into()))
             .with_controller_id(self.config.node_id.0.into())

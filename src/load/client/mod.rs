@@ -37,6 +37,7 @@ pub mod sasl;
 pub mod settings;
 pub(crate) mod storage;
 pub(crate) mod topic_leaders;
+pub(crate) mod topic_readers;
 pub mod topics;
 pub mod traffic;
 pub mod versions;

@@ -1,4 +1,5 @@
-//! Reads which operations the ACLs allow a user on a topic, as the cluster reports them (KIP-430).
+//! Reads which operations the ACLs allow a user on a topic or on the cluster, as the cluster
+//! reports them (KIP-430).
 
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -6,8 +7,11 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{MetadataRequest, TopicName};
 
 use super::blocking::{Client, ClientError};
+use crate::kafka::wire::ApiKey;
 
 const METADATA_VERSION: i16 = 12;
+/// The first and the last version of Metadata that report the permissions on the cluster.
+const CLUSTER_VERSIONS: [i16; 2] = [8, 10];
 
 /// An ACL operation. Each variant's value is Kafka's code for it, which is also its bit position in
 /// the field of authorized operations.
@@ -66,6 +70,19 @@ impl Client {
             .with_include_topic_authorized_operations(true);
         let response = self.request(METADATA_VERSION, request)?;
         Ok(response.topics.first().map(Permissions::of).unwrap_or_default())
+    }
+
+    /// Returns whether the cluster confirms that the user has Describe on the cluster.
+    pub(super) fn may_describe_cluster(&mut self) -> Result<bool, ClientError> {
+        let [first, last] = CLUSTER_VERSIONS;
+        if self.version(ApiKey::Metadata, last)? < Some(first) {
+            return Ok(false);
+        }
+        let request = MetadataRequest::default()
+            .with_topics(Some(Vec::new()))
+            .with_include_cluster_authorized_operations(true);
+        let allowed = self.request(last, request)?.cluster_authorized_operations;
+        Ok(allowed > 0 && allowed & (1 << Operation::Describe as i32) != 0)
     }
 }
 

@@ -57,6 +57,7 @@ use crate::load::client::blocking::ClientError;
 use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::inspection::Inspection;
 use crate::load::client::run_topics::TopicAdmin;
+use crate::load::client::topic_readers::Readers;
 use crate::studies::shared::capacity::End;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::request::{Options, SurveyError};
@@ -107,6 +108,8 @@ pub(crate) trait Remote: TopicAdmin {
     fn reach(&self) -> Result<External, ClientError>;
     /// Reads the existing topic `name` as it is now.
     fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError>;
+    /// Looks for a consumer group that reads the existing `topic`.
+    fn find_readers(&self, topic: &TopicFacts) -> Result<Readers, ClientError>;
     /// Writes one record without a key to each of the `partitions` of the topic `name`.
     fn write_keyless(
         &self,

@@ -33,6 +33,7 @@ use crate::load::client::inspection::{Defaults, Inspection, LiveBroker, RunTopic
 use crate::load::client::permissions::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
 use crate::load::client::topic_leaders::TopicLeaders;
+use crate::load::client::topic_readers::{self, Readers};
 use crate::load::driver::mark;
 use crate::runtime::measure::threads::Periodic;
 use crate::studies::drive::shares::Share;
@@ -294,6 +295,10 @@ impl Remote for RealCluster<'_> {
             self.blind.add(BlindSpot::UnreadRecords);
         }
         Ok(topic)
+    }
+
+    fn find_readers(&self, topic: &TopicFacts) -> Result<Readers, ClientError> {
+        topic_readers::find(&self.access, &self.found.brokers, topic)
     }
 
     fn write_keyless(

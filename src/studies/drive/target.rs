@@ -29,6 +29,7 @@ use crate::load::client::inspection::{Defaults, Inspection};
 use crate::load::client::permissions::Operation;
 use crate::load::client::quotas::{DRIVER_CLIENT_ID, FETCH_BYTES, Quota};
 use crate::load::client::retention_room::RetentionRoom;
+use crate::load::client::topic_readers::Readers;
 use crate::studies::drive::cluster::Cluster;
 use crate::studies::drive::planned_verdict::{PlannedVerdict, RunLength};
 use crate::studies::drive::shares::{Share, cross_check};
@@ -59,6 +60,7 @@ pub(crate) struct Target<'a> {
     /// under `retention.bytes`.
     retention_room: RefCell<Option<Arc<RetentionRoom>>>,
     has_taken_keyless_record: Cell<bool>,
+    has_seen_all_groups: Cell<bool>,
 }
 
 pub(crate) enum Prepared {
@@ -147,6 +149,7 @@ impl<'a> Target<'a> {
             terms: Cell::default(),
             retention_room: RefCell::default(),
             has_taken_keyless_record: Cell::default(),
+            has_seen_all_groups: Cell::default(),
         }
     }
 
@@ -264,6 +267,7 @@ impl<'a> Target<'a> {
         };
         let mut topic = read()?;
         let read_at = self.remote.elapsed();
+        let readers = self.find_readers(&topic, mixes_records)?;
         let need =
             &Need { partitions: Some(topic.partitions.len() as u32), ..question.need.clone() };
         let question = &Question { need, ..*question };
@@ -283,8 +287,8 @@ impl<'a> Target<'a> {
         let mut verdict =
             self.choose_clients(question, length, &mut cluster, &usual, obstacle, cross_checks)?;
 
-        // Finding a broker's connection limit takes seconds, during which another producer's record
-        // may have arrived.
+        // Checking the groups and finding a broker's connection limit can take seconds, during which
+        // another producer's record may have arrived.
         if self.remote.elapsed() > read_at + READING_AGE_MAX {
             topic = read()?;
             if let Some((outcome, reason, advice)) = obstacles::of_given_topic(&cluster, &topic) {
@@ -312,7 +316,11 @@ impl<'a> Target<'a> {
         let shares = cluster.share_count();
         terms.check_retention(&topic, need, shares).map_err(|problem| refusal(name, problem))?;
         self.terms.set(Some(terms));
-        let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
+        let Some((mut workload, method)) = verdict.load() else {
+            return Ok(Prepared::known(verdict));
+        };
+        topic_admission::check_readers(&readers, &mut workload.differences)
+            .map_err(|problem| refusal(name, problem))?;
 
         let mut external = self.remote.reach()?.on_existing_topic(&topic, own_settings(&workload));
         let may_hold_others = topic_admission::may_hold_others(&topic, workload.load.subscriptions);
@@ -331,6 +339,24 @@ impl<'a> Target<'a> {
             verdict,
             Plan { unbroken: Some(method), topic_notes, report_interval, ..plan },
         ))))
+    }
+
+    /// Looks for the consumer groups that stand in the way of a load on `topic`.
+    fn find_readers(
+        &self,
+        topic: &TopicFacts,
+        mixes_records: bool,
+    ) -> Result<Readers, ClientError> {
+        if mixes_records {
+            return Ok(Readers::None);
+        }
+        let readers = self.remote.find_readers(topic)?;
+        // Once all groups have been seen, an unrelated one that rebalances must not end a search.
+        self.has_seen_all_groups.update(|has| has || readers == Readers::None);
+        Ok(match readers {
+            Readers::Unknown(_) if self.has_seen_all_groups.get() => Readers::None,
+            readers => readers,
+        })
     }
 
     /// Returns the counters that a load on `topic` shares with the safety checks, with the limits

@@ -12,6 +12,7 @@ use super::Question;
 use super::harm::Sign;
 use super::space::size;
 use super::topic::{CLEANUP_KEY, MIN_ISR_KEY};
+use crate::config::difference::{Difference, Differences};
 use crate::config::units::show_duration;
 use crate::harness::deployment::kafka::{FLUSH_KEY, RETENTION_KEY};
 use crate::kafka::types::DurabilityMode::Fsync;
@@ -21,6 +22,7 @@ use crate::load::client::checked_offsets::{Allowance, CheckedOffsets};
 use crate::load::client::existing_topic::{Author, LogFacts, TopicFacts};
 use crate::load::client::permissions::Operation;
 use crate::load::client::retention_room::RetentionRoom;
+use crate::load::client::topic_readers::Readers;
 use crate::studies::drive::shares::cross_check::RETAINED_S_MIN;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::questions::counted;
@@ -40,6 +42,8 @@ const SKEW: f64 = 2.0;
 /// The fraction of `retention.bytes` that is reserved for the application's own writes. The value
 /// is a convention.
 const APPLICATION_MARGIN: f64 = 0.1;
+/// The name for `--waive` with which the user confirms that no hidden group reads the topic.
+const UNSEEN_GROUPS: &str = "unseen-groups";
 
 /// The conditions under which one command may write its loads to an existing topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -146,6 +150,30 @@ impl Terms {
             Author::AckmarkAmongOthers => Sign::SharedTopic,
             Author::Ackmark | Author::Application => Sign::ForeignRecord { partition },
         })
+    }
+}
+
+/// Refuses a topic that a consumer group reads. Unless `differences` has the waiver, also refuses a
+/// topic that a group which could not be checked may read.
+pub(super) fn check_readers(
+    readers: &Readers,
+    differences: &mut Differences,
+) -> Result<(), String> {
+    match readers {
+        Readers::None => Ok(()),
+        Readers::Group(group) => Err(format!(
+            "the consumer group {group} reads it. Generated records cannot be taken back: name a \
+             topic that is only for load tests, or add --mix-records"
+        )),
+        Readers::Unknown(_) if differences.is_waived(UNSEEN_GROUPS) => {
+            let cause = "not every consumer group could be checked for reading the topic";
+            differences.extend([Difference::new(UNSEEN_GROUPS, cause, "")]);
+            Ok(())
+        }
+        Readers::Unknown(unseen) => Err(format!(
+            "a consumer group that reads it could go unseen ({unseen}). Generated records cannot \
+             be taken back: make sure that nobody reads the topic, and add --waive {UNSEEN_GROUPS}"
+        )),
     }
 }
 

@@ -28,13 +28,14 @@ const CONTROLLER: i32 = 3;
 /// Kafka 2.7's newest versions.
 fn newest(api: ApiKey) -> i16 {
     match api {
-        ApiKey::Produce => 8,
+        ApiKey::Produce | ApiKey::OffsetCommit => 8,
         ApiKey::Fetch => 12,
         ApiKey::Metadata => 9,
         ApiKey::CreateTopics => 6,
-        ApiKey::DeleteTopics | ApiKey::ListOffsets => 5,
-        ApiKey::InitProducerId => 4,
-        ApiKey::DescribeConfigs | ApiKey::ApiVersions => 3,
+        ApiKey::DeleteTopics | ApiKey::ListOffsets | ApiKey::DescribeGroups => 5,
+        ApiKey::OffsetFetch => 7,
+        ApiKey::InitProducerId | ApiKey::ListGroups => 4,
+        ApiKey::DescribeConfigs | ApiKey::ApiVersions | ApiKey::FindCoordinator => 3,
         ApiKey::SaslHandshake | ApiKey::SaslAuthenticate => 1,
         ApiKey::AlterPartitionReassignments | ApiKey::ListPartitionReassignments => 0,
         _ => -1,
@@ -58,6 +59,8 @@ pub(super) struct Proxy {
     pub(super) advertises_one_port: AtomicBool,
     /// Broker 2 answers as a member of another cluster.
     pub(super) has_stranger: AtomicBool,
+    /// The user has no permission on the cluster.
+    pub(super) denies_cluster: AtomicBool,
     /// The requests to validate, create or delete topics.
     pub(super) admin_requests: AtomicUsize,
     pub(super) produced: AtomicUsize,
@@ -201,6 +204,9 @@ fn rewrite(proxy: &Proxy, id: i32, mut response: Response) -> Response {
             if proxy.advertises_one_port.load(Relaxed) {
                 let port = metadata.brokers.iter().find(|it| it.node_id == 1).unwrap().port;
                 metadata.brokers.iter_mut().for_each(|broker| broker.port = port);
+            }
+            if proxy.denies_cluster.load(Relaxed) && metadata.cluster_authorized_operations > 0 {
+                metadata.cluster_authorized_operations = 0;
             }
             if id == 2 && proxy.has_stranger.load(Relaxed) {
                 metadata.cluster_id = Some("stranger".into());

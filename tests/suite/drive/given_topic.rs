@@ -12,6 +12,10 @@ use ackmark::internals::results::folder;
 use ackmark::internals::results::time::rfc3339;
 use ackmark::internals::types::{ErrorCode, PartitionId};
 use ackmark::internals::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, TopicName};
 
 use super::foreign::{Foreign, Proxy};
 use super::in_use::{self, assert_ends};
@@ -59,6 +63,28 @@ fn write_order(foreign: &Foreign) {
     });
 }
 
+/// Commits offset 0 of the first partition of `topic` for `group`.
+fn commit(foreign: &Foreign, group: &'static str, topic: &'static str) {
+    let find = Request::FindCoordinator(FindCoordinatorRequest::default().with_key(group.into()));
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(TopicName(topic.into()))
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let commit = OffsetCommitRequest::default()
+        .with_group_id(GroupId(group.into()))
+        .with_topics(vec![topic]);
+    let commit = Request::OffsetCommit(commit);
+    wait("the commit", || {
+        let Some(Response::FindCoordinator(found)) = ask(foreign.bootstrap, 3, &find) else {
+            return false;
+        };
+        let coordinator = format!("{}:{}", found.host, found.port).parse().ok();
+        matches!(
+            coordinator.and_then(|address| ask(address, 8, &commit)),
+            Some(Response::OffsetCommit(done)) if done.topics[0].partitions[0].error_code == 0
+        )
+    });
+}
+
 fn only_entry(folder: &Path) -> PathBuf {
     fs::read_dir(folder).unwrap().next().unwrap().unwrap().path()
 }
@@ -90,6 +116,24 @@ fn a_foreign_record_stops_the_load_and_bars_the_next_one() {
     assert_ends(drive("--need 20/s --topic t"), &[2], &["of partition 1 is not ackmark's"]);
     assert_eq!((proxy.produced.load(Relaxed), proxy.admin_requests.load(Relaxed)), (produced, 0));
     assert_eq!(foreign.topics(1), ["t"]);
+}
+
+#[test]
+fn a_group_with_offsets_bars_the_load_even_if_hidden_groups_are_waived() {
+    let foreign = with_topic();
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let drive = |flags| drive(folder.path(), bootstrap, &format!("--need 20/s --topic t {flags}"));
+    command(bootstrap, &["topics", "--create", "--topic=other", "--replica-assignment=1"]);
+    commit(&foreign, "unrelated", "other");
+    assert_ends(drive("--dry-run"), &[0], &["will stay"]);
+    proxy.denies_cluster.store(true, Relaxed);
+    assert_ends(drive("--dry-run"), &[2], &["Describe on the cluster", "--waive unseen-groups"]);
+    assert_ends(drive("--waive unseen-groups --dry-run"), &[0], &["will stay"]);
+    commit(&foreign, "billing", "t");
+    assert_ends(drive("--waive unseen-groups"), &[2], &["group billing reads it"]);
+    assert_ends(drive("--mix-records --dry-run"), &[0], &["will get generated records"]);
+    assert_eq!(proxy.produced.load(Relaxed), 0);
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod alter_partition_reassignments;
 mod api_versions;
 mod broker_heartbeat;
 mod broker_registration;
+mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod create_topics;
 mod delete_groups;
@@ -21,6 +22,7 @@ mod describe_configs;
 mod describe_groups;
 mod describe_log_dirs;
 mod describe_quorum;
+mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod elect_leaders;
 mod fetch;
@@ -317,4 +319,8 @@ apis! {
     DeleteRecords in delete_records;
     /// Lists the client quotas of a cluster that has any.
     DescribeClientQuotas in describe_client_quotas;
+    /// Describes KIP-848 groups and their members.
+    ConsumerGroupDescribe in consumer_group_describe;
+    /// Reads the offsets of share groups (KIP-932).
+    DescribeShareGroupOffsets in describe_share_group_offsets;
 }

@@ -10,6 +10,7 @@ use super::running::{Conditions, GIVEN_NAME, Given, Running};
 use super::worlds::{Dice, asked_seeds, tally};
 use crate::load::client::permissions::Operation::{Describe, DescribeConfigs, Read, Write};
 use crate::load::client::run_topics::TopicAdmin;
+use crate::load::client::topic_readers::{Readers, Unseen};
 use crate::studies::drive::harm::Sign;
 use crate::studies::drive::target::Prepared;
 use crate::studies::drive::topic::Replication;
@@ -213,6 +214,54 @@ fn a_foreign_record_ends_a_search() {
     let conditions = Conditions { given: Some(Given { foreign_at_s: 20.0, ..PLAIN }), ..HEALTHY };
     let printed = printed_summary(conditions, &need(50.0), &options(&need(50.0), true));
     assert_has(&printed, &["not ackmark's arrived", "by someone else's record", "who else uses"]);
+}
+
+/// Returns the number of loads that were sent, and the refusal if there was one.
+fn with_readers(
+    given: Given,
+    readers: [&Readers; 2],
+    waivers: &[String],
+    is_search: bool,
+) -> (usize, Option<String>) {
+    let mut cluster = Running::new(Conditions { given: Some(given), ..HEALTHY });
+    cluster.readers = readers.map(Readers::clone);
+    let mut need = need(5.0);
+    need.setup.differences.waive(waivers);
+    let refusal = ask(&cluster, &need, &options(&need, is_search), 3 * MINUTE).err();
+    let loads = cluster.loads.borrow().len();
+    assert_eq!(cluster.writes.borrow().is_empty(), loads == 0);
+    (loads, refusal.map(|error| error.to_string()))
+}
+
+#[test]
+fn a_group_needs_mix_records_and_the_waiver_covers_only_the_groups_that_are_hidden() {
+    let (group, hidden) = (Readers::Group("billing".into()), Readers::Unknown(Unseen::Unlisted));
+    let (none, waiver) = (Vec::new(), vec!["unseen-groups".to_owned()]);
+    let mixing = Given { mixes_records: true, ..PLAIN };
+    for (given, readers, waivers, expected) in [
+        (PLAIN, &Readers::None, &none, None),
+        (PLAIN, &group, &none, Some("group billing reads it")),
+        (PLAIN, &group, &waiver, Some("or add --mix-records")),
+        (mixing, &group, &none, None),
+        (mixing, &hidden, &none, None),
+        (PLAIN, &hidden, &none, Some("add --waive unseen-groups")),
+        (PLAIN, &hidden, &waiver, None),
+        (Given { foreign_at_s: 0.0, ..PLAIN }, &hidden, &waiver, Some("is not ackmark's")),
+    ] {
+        let (loads, refusal) = with_readers(given, [readers; 2], waivers, false);
+        assert_eq!((loads, refusal.is_some()), (expected.is_none().into(), expected.is_some()));
+        assert_has(&refusal.unwrap_or_default(), expected.as_slice());
+    }
+}
+
+#[test]
+fn a_group_that_joins_ends_a_search_and_one_that_rebalances_does_not() {
+    let search = |later| with_readers(PLAIN, [&Readers::None, &later], &[], true);
+    let (loads, refusal) = search(Readers::Group("billing".into()));
+    assert_eq!(loads, 1);
+    assert_has(&refusal.unwrap(), &["group billing reads it"]);
+    let (loads, refusal) = search(Readers::Unknown(Unseen::Unsettled("other".into())));
+    assert!(loads > 1 && refusal.is_none(), "{loads} loads, {refusal:?}");
 }
 
 #[test]

@@ -33,6 +33,7 @@ use crate::load::client::gauges::{Intake, LoadGauges};
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker};
 use crate::load::client::permissions::{Operation, Permissions};
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
+use crate::load::client::topic_readers::Readers;
 use crate::studies::drive::blind::BlindSpot;
 use crate::studies::drive::connections::ConnectionLimit;
 use crate::studies::drive::harm::{self, ConnectOutcome, Harm, Sign};
@@ -117,6 +118,8 @@ pub(super) struct Running {
     /// topic. `writes` does not include them.
     pub(super) late_marks: Cell<usize>,
     pub(super) logs: Rc<RefCell<Logs>>,
+    /// What the consumer groups show before the first load, and after it.
+    pub(super) readers: [Readers; 2],
     has_foreign_record: Cell<bool>,
 }
 
@@ -187,6 +190,7 @@ impl Running {
             writes: RefCell::default(),
             late_marks: Cell::default(),
             logs,
+            readers: Default::default(),
             has_foreign_record: Cell::default(),
         }
     }
@@ -459,6 +463,10 @@ impl Remote for Running {
             settings: if is_hidden { BTreeMap::new() } else { settings.into() },
             overrides: BTreeMap::new(),
         })
+    }
+
+    fn find_readers(&self, _: &TopicFacts) -> Result<Readers, ClientError> {
+        Ok(self.readers[self.loads.borrow().len().min(1)].clone())
     }
 
     fn write_keyless(
