@@ -54,9 +54,12 @@ fn heap_bytes(memory_bytes: u64, brokers: usize) -> u64 {
 }
 
 impl Workload {
-    /// Returns the workload without the default heap and JVM warm-up, which apply only to brokers
-    /// that the run starts itself.
+    /// Returns the workload with the defaults for brokers that the run does not start: Kafka's number
+    /// of requests in flight, and neither a heap nor a JVM warm-up.
     pub(crate) fn for_running_cluster(mut self) -> Workload {
+        if !self.names_in_flight {
+            self.load.in_flight_max = IN_FLIGHT;
+        }
         let mut was_defaulted = |wanted: &str| {
             let position = self
                 .notes
@@ -136,6 +139,8 @@ mod tests {
             )
         };
         assert_eq!(settings(&read("")), (256, 0, 0));
+        assert_eq!(settings(&read("").for_running_cluster()), (5, 0, 0));
+        assert_eq!(settings(&read("load.in_flight_max = 256").for_running_cluster()), (256, 0, 0));
         let both = "matrix.system = ['ackmark', 'kafka']";
         assert_eq!(settings(&read(both)), (5, 5, 3));
         assert_eq!(read(both).cluster.kafka_heap_bytes, heap_bytes(memory_bytes().unwrap(), 3));

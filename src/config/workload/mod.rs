@@ -85,6 +85,8 @@ pub struct Workload {
     /// Whether the file or a flag names the I/O engine. If not, `uring` is replaced by `epoll` where
     /// a broker's host denies io_uring.
     pub names_engine: bool,
+    /// Whether the file or a flag sets `load.in_flight_max`, whose default depends on the cluster.
+    pub(crate) names_in_flight: bool,
     /// What readers of the results must know about the settings.
     pub notes: Vec<Note>,
     /// What the workload's file asks for but the run cannot do, and which of that the user accepts.

@@ -135,6 +135,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         parts,
         part: None,
         names_engine: is_set("engine"),
+        names_in_flight: raw.load.get("in_flight_max").is_some(),
         differences: Differences::default(),
     };
     kafka::apply_defaults(&mut workload, |key| match key.split_once('.') {

@@ -47,8 +47,8 @@ keys! {
         /// The number of producer connections from each load generator thread to each leader.
         connections: usize = key(1, count(1..=1024));
         /// The most unanswered produce requests per connection
-        /// (max.in.flight.requests.per.connection). It defaults to 5 if matrix.system includes
-        /// kafka.
+        /// (max.in.flight.requests.per.connection). It defaults to 5 under `ackmark drive`, and if
+        /// matrix.system includes kafka.
         // The default is 256, because with Kafka's 5 the limit would hold records back, and turn an
         // open loop into a closed one.
         in_flight_max: usize = key(256, count(1..=65_536));

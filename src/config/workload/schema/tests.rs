@@ -210,6 +210,8 @@ fn the_choices_and_defaults_are_the_reader_s() {
             if key == "engine" {
                 // Naming the default engine rules out the fallback to epoll.
                 assert_eq!(spelled_out, Workload { names_engine: true, ..default.clone() });
+            } else if key == "in_flight_max" {
+                assert_eq!(spelled_out, Workload { names_in_flight: true, ..default.clone() });
             } else if !CLASHING.contains(&key.as_str()) && !is_beside {
                 let default = if has_group { &with_group } else { &default };
                 assert_eq!(spelled_out, *default, "{table}.{key}");
