@@ -15,7 +15,7 @@ inputs:
     description: HOST:PORT of a running Kafka cluster to measure instead of starting brokers
     default: ""
   drive-flags:
-    description: Flags for `ackmark drive` with the input bootstrap, separated by spaces, such as --max-write 1GB or --command-config FILE
+    description: Flags for `ackmark drive` with the input bootstrap, separated by spaces, such as --command-config FILE, or --max-write 1GB if the brokers have that much free space
     default: ""
   waive:
     description: Differences between what was asked and what runs that the job accepts, separated by commas, as for `--waive`

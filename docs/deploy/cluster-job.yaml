@@ -52,6 +52,7 @@ spec:
             - --need=50MB/s
             - --p99=20ms
             # All pods together write at most this much, counting every replica.
+            # The brokers must have that much free space.
             - --max-write=20GB
             - --share=$(JOB_COMPLETION_INDEX)/2
             - --start-at=START_TIME
