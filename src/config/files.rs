@@ -47,6 +47,15 @@ pub(crate) fn decode(bytes: &[u8]) -> (Cow<'_, str>, bool) {
     (text, is_malformed)
 }
 
+/// Decodes the `bytes` of a properties file as Java does, which is as ISO-8859-1. A byte order mark
+/// takes precedence.
+pub(crate) fn decode_java_properties(bytes: &[u8]) -> Cow<'_, str> {
+    match encoding_rs::Encoding::for_bom(bytes) {
+        Some(_) => decode(bytes).0,
+        None => encoding_rs::mem::decode_latin1(bytes),
+    }
+}
+
 /// Fails if `value` has the character with which [`decode`] replaces malformed bytes.
 pub(crate) fn require_decoded(value: &str) -> Result<(), &'static str> {
     if value.contains(char::REPLACEMENT_CHARACTER) { Err(UNDECODABLE) } else { Ok(()) }

@@ -70,11 +70,13 @@ fn a_file_that_is_ambiguous_or_has_unread_settings_is_refused_with_the_way_on() 
 fn a_latin_1_byte_is_refused_only_in_a_setting_that_is_applied() {
     let (status, _, said) = run_with(b"# caf\xe9\nclient.id=caf\xe9\nlinger.ms=9", DRY_RUN);
     assert_eq!(status, 0, "{said}");
-    let (status, _, said) = run_with(b"acks=all\nlinger.ms=9\xa0", DRY_RUN);
+    let (status, _, said) = run_with(b"request.required.acks=all\nlinger.ms=9\xa0", DRY_RUN);
     assert!(
         status == 2 && said.contains("app:2: linger.ms: has a byte that is not UTF-8"),
         "{said}"
     );
+    let (status, _, said) = run_with(b"acks=all\nlinger.ms=9\xa0", DRY_RUN);
+    assert!(status == 2 && said.contains("must be a number of milliseconds"), "{said}");
 }
 
 #[test]

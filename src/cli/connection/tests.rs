@@ -93,7 +93,7 @@ fn a_password_file_may_have_a_byte_order_mark() {
 fn a_client_s_file_is_the_same_however_it_was_saved() {
     for text in [
         "bootstrap.servers=a:1\nsecurity.protocol=SASL_PLAINTEXT\n\
-         sasl.jaas.config=M required \\\n username=me password=\"pä\";\n",
+         sasl.jaas.config=M required \\\n username=me password=\"p\\u00e4\";\n",
         "spring.kafka:\n  bootstrap-servers: a:1\n  security.protocol: SASL_PLAINTEXT\n  \
          properties.sasl.jaas.config: M required username=me password=pä;\n",
     ] {
@@ -109,7 +109,29 @@ fn a_client_s_file_is_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn a_latin_1_byte_is_refused_only_in_a_value_that_is_used() {
+fn only_javas_properties_without_a_byte_order_mark_are_latin_1() {
+    let head = "bootstrap.servers=a:1\nsecurity.protocol=SASL_PLAINTEXT\n";
+    let java = format!("{head}sasl.jaas.config=M required username=me password=voilà;");
+    let spring = java.replace("\ns", "\nspring.kafka.properties.s");
+    let librdkafka = format!("{head}# sasl.jaas.config=\nsasl.username=me\nsasl.password=voilà");
+    let latin_1 = |text: &str| text.chars().map(|c| c as u8).collect::<Vec<_>>();
+    let [little_endian, big_endian, marked, _] = saved_forms(&java);
+    for (saved, password) in [
+        (latin_1(&java), "voilà"),
+        (latin_1(&spring), "voilà"),
+        (java.into_bytes(), "voilÃ\u{a0}"),
+        (little_endian, "voilà"),
+        (big_endian, "voilà"),
+        (marked, "voilà"),
+        (librdkafka.into_bytes(), "voilà"),
+    ] {
+        let (_, access) = resolve("--command-config", saved).unwrap();
+        assert_eq!(access.login, login(Mechanism::ScramSha512, "me", password));
+    }
+}
+
+#[test]
+fn a_latin_1_byte_for_librdkafka_is_refused_only_in_a_value_that_is_used() {
     let resolve_with = |lines: &str| {
         let text = format!(
             "bootstrap.servers=a:1\nsecurity.protocol=SASL_PLAINTEXT\nsasl.username=me\n\
@@ -121,7 +143,6 @@ fn a_latin_1_byte_is_refused_only_in_a_value_that_is_used() {
     assert_eq!(access.login, login(Mechanism::ScramSha512, "me", "pw"));
     for (lines, key) in [
         ("sasl.password=hunter2é", ":5: sasl.password"),
-        ("sasl.jaas.config=M required password='hunter2é';", ":5: sasl.jaas.config: password"),
         ("bootstrap.servers=café:1", ":5: bootstrap.servers"),
         ("sasl.mechanism=PLAINé", ":5: sasl.mechanism"),
         ("security.protocol=SSL\nssl.truststore.password=hunter2é", ":6: ssl.truststore.password"),

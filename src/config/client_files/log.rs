@@ -4,7 +4,6 @@
 //! tab and `key = value`. The keys are in alphabetical order, except in some clients before Kafka
 //! 0.11. Log collectors may put a prefix before each line, or escape the block into one line.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -68,9 +67,9 @@ static EVENT: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("a valid pattern")
 });
 
-/// Reads a client's configuration file or log as text. Only a log may exceed the size limit of
+/// Reads a client's configuration file or log. Only a log may exceed the size limit of
 /// configuration files.
-pub(crate) fn text_or_log(file: &Path) -> io::Result<String> {
+pub(super) fn read_file_or_log(file: &Path) -> io::Result<Vec<u8>> {
     let too_large = || {
         io::Error::other(format!(
             "must be at most {} MiB, or a log with `ProducerConfig values:` of less than {} MiB; \
@@ -87,9 +86,8 @@ pub(crate) fn text_or_log(file: &Path) -> io::Result<String> {
     }
     let mut bytes = Vec::with_capacity(size as usize);
     let length = opened.take(BYTES_MAX).read_to_end(&mut bytes)? as u64;
-    let text = (length < BYTES_MAX).then(|| files::decode(&bytes).0);
-    let text = text.filter(|text| length <= FILE_BYTES_MAX || is_log(text));
-    text.map(Cow::into_owned).ok_or_else(too_large)
+    let fits = length <= FILE_BYTES_MAX || (length < BYTES_MAX && is_log(&files::decode(&bytes).0));
+    if fits { Ok(bytes) } else { Err(too_large()) }
 }
 
 pub(super) fn is_log(text: &str) -> bool {

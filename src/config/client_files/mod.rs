@@ -28,17 +28,19 @@ mod yaml;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 pub(crate) use self::application::{Application, SEE_LOG};
 use self::application::{Entries, Producer};
 use self::known_keys::require_known_key;
 use self::library::Evidence;
-pub(crate) use self::log::text_or_log;
+use self::log::read_file_or_log;
 use self::placeholders::Environment;
 pub(crate) use self::properties::{JAAS, Properties, read_client_file, read_properties, unused};
 use self::properties::{entries, librdkafka_entries};
 pub(crate) use self::setting::Setting;
 pub(crate) use self::unread::tuned_key;
+use crate::config::files;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 
@@ -75,9 +77,30 @@ pub(crate) struct ClientFile {
     pub(crate) refusal: Option<String>,
     /// A note for each setting that was left out because the file's own producer ignores it too.
     pub(crate) notes: Vec<String>,
+    /// Whether the file is one that Java reads as properties, which decides its encoding.
+    pub(crate) is_java_properties: bool,
 }
 
 impl ClientFile {
+    /// Reads the file or log at `path`, which the user passed as `flag`, in the encoding that its
+    /// application would use. Returns the decoded text too.
+    pub(crate) fn read(
+        flag: &str,
+        path: &Path,
+        named: Option<Client>,
+    ) -> Result<(ClientFile, String), String> {
+        let file = path.display().to_string();
+        let bytes = read_file_or_log(path).map_err(|error| format!("{flag} {file}: {error}"))?;
+        // The keys tell whose file it is, and are the same in both encodings.
+        let mut text = files::decode(&bytes).0;
+        let mut read = ClientFile::parse(&file, &text, named)?;
+        if read.is_java_properties && !text.is_ascii() {
+            text = files::decode_java_properties(&bytes);
+            read = ClientFile::parse(&file, &text, named)?;
+        }
+        Ok((read, text.into_owned()))
+    }
+
     pub(crate) fn parse(
         file: &str,
         text: &str,
@@ -98,7 +121,10 @@ impl ClientFile {
         let text = &with_line_feeds(text);
         let documents = documents(file, text)?;
         let mut read = match spring::is_spring_file(&documents) {
-            true => spring::read(environment, file, text)?,
+            true => ClientFile {
+                is_java_properties: !yaml::is_yaml(file, text),
+                ..spring::read(environment, file, text)?
+            },
             false => ClientFile::parse_plain(environment, file, text, named, numbered(documents))?,
         };
         read.refusal = unread::refusal(&read.settings).or(read.refusal);
@@ -124,19 +150,20 @@ impl ClientFile {
         let evidence = Evidence::of(&all);
         let client = named.or(evidence.client());
         let conflict = evidence.conflict().filter(|_| named.is_none());
-        // The backslashes of a password follow the rules of the library that has its key.
-        let has_java_rules = text.contains("sasl.jaas.config")
+        // A password's backslashes and encoding follow the rules of the library that has its key.
+        let has_java_rules = all.iter().any(|(key, _)| key.ends_with("sasl.jaas.config"))
             || match conflict {
                 Some(_) => !all.iter().any(|(key, _)| key == "sasl.password"),
                 None => client != Some(Client::Librdkafka),
             };
-        if has_java_rules && !is_yaml {
+        let is_java_properties = has_java_rules && !is_yaml;
+        if is_java_properties {
             (all, notes) = effective(entries(file, text)?);
         }
         let mut read = ClientFile::of_entries(file, client, all);
         read.refusal = conflict.filter(|_| read.client.is_none());
         read.notes.extend(notes);
-        Ok(read)
+        Ok(ClientFile { is_java_properties, ..read })
     }
 
     fn of_application(settings: BTreeMap<String, Setting>, application: Application) -> ClientFile {

@@ -59,7 +59,7 @@ impl<'a> Placeholders<'a> {
             Ok(value) if value == setting.value => return setting.clone(),
             Ok(value) => {
                 return Setting {
-                    value: value.trim().to_owned(),
+                    value: value.trim_ascii().to_owned(),
                     is_assembled: true,
                     ..setting.clone()
                 };

@@ -148,7 +148,11 @@ fn read_beside(
     let mut all = Vec::new();
     for path in files_beside(file, stem) {
         let name = path.display().to_string();
-        let text = files::read_text(&path).map_err(|error| format!("{name}: {error}"))?;
+        let bytes = files::read_bytes(&path).map_err(|error| format!("{name}: {error}"))?;
+        let mut text = files::decode(&bytes).0;
+        if !yaml::is_yaml(&name, &text) {
+            text = files::decode_java_properties(&bytes);
+        }
         all.extend(documents(&name, &with_line_feeds(&text))?);
         application.source_notes.push(format!("{name}: read too, as Spring Boot would"));
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::providers::Providers;
 use super::setting::Setting;
-use super::{Application, ClientFile, is_known, require_known_key, text_or_log};
+use super::{Application, ClientFile, is_known, require_known_key};
 use crate::config::files;
 use crate::config::secrets::{self, NO_KEY};
 use crate::config::workload::Client;
@@ -49,7 +49,7 @@ impl Properties {
     /// unchanged in any other.
     pub(crate) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
-        let ClientFile { client, mut settings, application, refusal, notes } = read;
+        let ClientFile { client, mut settings, application, refusal, notes, .. } = read;
         let doubts: BTreeMap<_, _> = settings
             .iter()
             .filter_map(|(key, setting)| {
@@ -91,6 +91,7 @@ impl Properties {
             application: self.application.take(),
             refusal: self.refusal.take(),
             notes: std::mem::take(&mut self.notes),
+            ..ClientFile::default()
         }
     }
 
@@ -156,7 +157,8 @@ pub(crate) fn read_properties(
     file: &Path,
 ) -> Result<BTreeMap<String, Setting>, String> {
     let name = file.display().to_string();
-    let text = files::read_text(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    let bytes = files::read_bytes(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    let text = files::decode_java_properties(&bytes);
     let mut settings: BTreeMap<_, _> = entries(&name, &text)?.into_iter().collect();
     resolve_placeholders(name, &mut settings);
     Ok(settings)
@@ -171,8 +173,7 @@ pub(crate) fn read_client_file(
     affects_load: fn(&str) -> bool,
 ) -> Result<ClientFile, String> {
     let name = file.display().to_string();
-    let text = text_or_log(file).map_err(|error| format!("{flag} {name}: {error}"))?;
-    let mut read = ClientFile::parse(&name, &text, client)?;
+    let (mut read, text) = ClientFile::read(flag, file, client)?;
     require_known_key(&name, &text, &read, affects_load)?;
     resolve_placeholders(name, &mut read.settings);
     Ok(read)
@@ -281,7 +282,9 @@ fn joined_entries(
 ) -> Result<Vec<(String, Setting)>, String> {
     let mut entries = Vec::new();
     let text = text.replace("\r\n", "\n");
-    let mut lines = text.split(['\n', '\r']).map(str::trim).zip(first_line..).peekable();
+    // Only ASCII counts as white space. In ISO-8859-1, the second byte of UTF-8's `à` is a no-break
+    // space, which Java keeps.
+    let mut lines = text.split(['\n', '\r']).map(str::trim_ascii).zip(first_line..).peekable();
     while let Some((first, number)) = lines.next() {
         if first.is_empty() || first.starts_with(['#', '!']) {
             continue;
@@ -299,8 +302,8 @@ fn joined_entries(
         let place = format!("{file}:{number}");
         check_key(&place, key)?;
         let is_key = is_known(key) || (key == first_key && secrets::is_setting(key, rest));
-        let rest = rest.trim_start();
-        let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim().to_owned();
+        let rest = rest.trim_ascii_start();
+        let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_ascii().to_owned();
         let setting = Setting::new(&place, is_key.then_some(key), value);
         entries.push((key.to_owned(), Setting { is_assembled: line != first, ..setting }));
     }

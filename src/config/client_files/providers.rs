@@ -53,7 +53,7 @@ impl Providers {
             text = after;
         }
         resolved.push_str(text);
-        Ok(if resolved == original { resolved } else { resolved.trim().to_owned() })
+        Ok(if resolved == original { resolved } else { resolved.trim_ascii().to_owned() })
     }
 
     fn look_up(&self, name: &str, reference: &str) -> Result<String, String> {
@@ -84,6 +84,7 @@ impl Providers {
 }
 
 fn from_file(path: &str, key: &str) -> Result<String, String> {
+    // Unlike a client's own file, Kafka reads this one as UTF-8.
     let text = files::read_text(Path::new(path)).map_err(|error| error.to_string())?;
     let entry = properties::entries(path, &text)?.into_iter().rfind(|(name, _)| name == key);
     entry.map(|(_, setting)| setting.value).ok_or_else(|| "the file has no such key".to_owned())

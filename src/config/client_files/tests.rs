@@ -210,9 +210,9 @@ fn an_oversized_log_is_refused_and_a_large_one_is_read() {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, block("Producer", "a", "1")).unwrap();
     file.as_file().set_len(2 << 20).unwrap();
-    assert_eq!(text_or_log(file.path()).unwrap().len(), 2 << 20);
+    assert_eq!(read_file_or_log(file.path()).unwrap().len(), 2 << 20);
     file.as_file().set_len(1 << 30).unwrap();
-    assert!(text_or_log(file.path()).unwrap_err().to_string().contains("less than 256 MiB"));
+    assert!(read_file_or_log(file.path()).unwrap_err().to_string().contains("less than 256 MiB"));
 }
 
 #[test]

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 
 pub(crate) use self::sasl::SaslOptions;
 pub(crate) use self::tls::TlsOptions;
-use crate::config::client_files::{ClientFile, Properties, Setting, text_or_log};
+use crate::config::client_files::{ClientFile, Properties, Setting};
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
 
@@ -62,10 +62,8 @@ impl ConnectionOptions {
     /// Parses the `--command-config` file as its application would.
     fn properties(&self, client: Option<Client>) -> Result<Properties, String> {
         let Some(path) = &self.command_config else { return Ok(Properties::default()) };
-        let name = path.display().to_string();
-        let text =
-            text_or_log(path).map_err(|error| format!("--command-config {name}: {error}"))?;
-        Properties::of(&name, ClientFile::parse(&name, &text, client)?)
+        let (read, _) = ClientFile::read("--command-config", path, client)?;
+        Properties::of(&path.display().to_string(), read)
     }
 
     /// Takes the connection settings from `file`, and applies the options to them.

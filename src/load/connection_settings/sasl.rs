@@ -103,7 +103,7 @@ fn jaas_options(mut rest: &str) -> Option<Vec<(String, String)>> {
             },
             first => {
                 value.push(first);
-                value.extend(chars.by_ref().take_while(|c| !c.is_whitespace() && *c != ';'));
+                value.extend(chars.by_ref().take_while(|c| !c.is_ascii_whitespace() && *c != ';'));
             }
         }
         options.push((before.split_whitespace().next_back()?.to_owned(), value));
