@@ -37,4 +37,5 @@ pub(crate) use deploy::remote;
 pub(crate) use observe::interference;
 pub use observe::{links, partitions};
 pub(crate) use plan::duration::ExpectedDuration;
+pub(crate) use plan::open_files;
 pub use plan::{cell, subject};

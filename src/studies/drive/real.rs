@@ -1,6 +1,7 @@
 //! Implements [`Remote`] for a running cluster that is reached over the network.
 
 use std::cell::{OnceCell, RefCell};
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +23,7 @@ use super::{DriveError, Loaded, Remote, cross_checker, topic_admission};
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::live::Live;
+use crate::harness::runner::open_files;
 use crate::harness::runner::run::{self, RunError, Settings};
 use crate::harness::runner::subject::{self, Subject, TopicWishes};
 use crate::load::client::access::Access;
@@ -319,9 +321,18 @@ impl Remote for RealCluster<'_> {
         let access = &self.access;
         let defaults = &self.found.defaults;
         let shares = self.conduct.share().map_or(1, |share| share.count);
-        let counts = in_parallel(self.found.brokers.iter().collect::<Vec<_>>(), |broker| {
-            count_connections(broker, access, wanted as usize, defaults)
+        // A connection that fails for lack of this process's own files would look like a broker's
+        // limit.
+        let brokers = &self.found.brokers;
+        let at_once = open_files::brokers_at_once(wanted, brokers.len()).map_err(|error| {
+            ClientError::Connect { address: "the brokers".into(), source: io::Error::other(error) }
         })?;
+        let mut counts = Vec::new();
+        for group in brokers.chunks(at_once) {
+            counts.extend(in_parallel(group.iter().collect::<Vec<_>>(), |broker| {
+                count_connections(broker, access, wanted as usize, defaults)
+            })?);
+        }
         let counts: Vec<ConnectionLimit> = counts.into_iter().collect::<Result<_, _>>()?;
         let limits = counts.into_iter().filter(|limit| limit.answered < wanted);
         Ok(limits.min_by_key(|limit| (limit.part_for(shares, defaults).answered, limit.answered)))

@@ -4,6 +4,6 @@ pub mod cell;
 pub(super) mod differences;
 pub(super) mod duration;
 pub(super) mod engines;
-pub(super) mod open_files;
+pub(crate) mod open_files;
 pub(super) mod space;
 pub mod subject;

@@ -12,6 +12,7 @@ use crate::harness::deployment::hosts::Hosts;
 use crate::kafka::protocol::controller::{connections_max, limit_beside, replicas_max};
 use crate::kafka::types::{Engine, SystemKind};
 
+const GENERATOR: &str = "the load generator";
 /// The files that the load generator's process has open besides its clients' connections.
 const GENERATOR_OWN_FILES: u64 = 64;
 /// The files that a Kafka broker has open besides its connections and logs. Most are its jars.
@@ -149,6 +150,19 @@ impl Limits {
         Limits { broker, ..Limits::of_generator() }
     }
 
+    fn brokers_at_once(&self, each: u64, brokers: u64) -> Result<u64, TooFewFiles> {
+        let limit = self.generator.unwrap_or(u64::MAX);
+        match limit.saturating_sub(GENERATOR_OWN_FILES) / each.max(1) {
+            0 => Err(TooFewFiles {
+                process: GENERATOR.to_owned(),
+                limit,
+                load: format!("its own files and {each} connections to each broker"),
+                enough: (each * brokers + GENERATOR_OWN_FILES).next_power_of_two(),
+            }),
+            count => Ok(count.min(brokers.max(1))),
+        }
+    }
+
     fn check(&self, demands: &[Demand]) -> Result<(), TooFewFiles> {
         let fits_all = |limit: &u64| {
             demands.iter().all(|demand| {
@@ -164,7 +178,7 @@ impl Limits {
         for demand in demands {
             if let Some(limit) = self.generator.filter(|limit| !demand.fits_generator(*limit)) {
                 let load = format!("its own files and {} connections", demand.sockets);
-                return refusal("the load generator", limit, load);
+                return refusal(GENERATOR, limit, load);
             }
             if let Some((limit, broker)) = &self.broker
                 && !demand.fits_broker(*limit)
@@ -189,6 +203,14 @@ pub(crate) fn check(workload: &Workload, hosts: Option<&Hosts>) -> Result<(), To
 /// `brokers` brokers.
 pub(crate) fn check_generator(workload: &Workload, brokers: usize) -> Result<(), TooFewFiles> {
     Limits::of_generator().check(&demands(workload, &workload.cells(), brokers))
+}
+
+/// Returns to how many of `brokers` brokers this process can have `each` connections open at once.
+///
+/// # Errors
+/// [`TooFewFiles`] if it cannot have them open even to one.
+pub(crate) fn brokers_at_once(each: u32, brokers: usize) -> Result<usize, TooFewFiles> {
+    Limits::of_generator().brokers_at_once(each.into(), brokers as u64).map(|count| count as usize)
 }
 
 /// Returns the `connections_max` for the brokers of `block`, or `None` if their default suffices.
@@ -275,6 +297,13 @@ mod tests {
             assert_eq!(check_with(refusal.enough, keys), Ok(()), "{keys}");
             assert!(check_with(refusal.enough / 2, keys).is_err(), "{keys}");
         }
+    }
+
+    #[test]
+    fn test_connections_go_to_as_many_brokers_at_once_as_the_files_allow() {
+        let limits = Limits { generator: Some(1_024), broker: None };
+        let at_once = |each| limits.brokers_at_once(each, 3).map_err(|refusal| refusal.enough);
+        assert_eq!([20, 400, 960, 961].map(at_once), [Ok(3), Ok(2), Ok(1), Err(4_096)]);
     }
 
     #[test]
