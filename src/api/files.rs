@@ -5,7 +5,6 @@ use std::time::SystemTime;
 
 use super::{Error, ErrorKind};
 use crate::analysis::compare::comparable::{self, Kind};
-use crate::analysis::compare::method;
 use crate::analysis::compare::report::{self, Options, Report};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{folder, time};
@@ -51,7 +50,7 @@ pub fn compare_results(base: &RunResult, new: &RunResult, allow: &[Kind]) -> Res
             ),
         ));
     }
-    obstacles.extend(method::changes(base, new));
+    obstacles.extend(comparable::change_of_method(base, new));
     let options = Options::everything(SAME_WITHIN, SEED);
     let mut report =
         report::compare(base, new, &options).map_err(Error::wrap(ErrorKind::ResultFile))?;

@@ -147,7 +147,7 @@ pub(super) fn paired(
     Ok((base, differences))
 }
 
-/// Returns the differences between `base` and `new` that `allow` accepts, followed by any changes
+/// Returns the differences between `base` and `new` that `allow` accepts, followed by any change
 /// of the measuring method.
 ///
 /// Fails if another difference prevents the comparison. A different environment has its own exit
@@ -158,7 +158,7 @@ pub fn allowed(
     allow: &[Kind],
 ) -> Result<Vec<Obstacle>, Failure> {
     let mut allowed = overridden(comparable::obstacles(base, new), allow)?;
-    allowed.extend(crate::analysis::compare::method::changes(base, new));
+    allowed.extend(comparable::change_of_method(base, new));
     Ok(allowed)
 }
 

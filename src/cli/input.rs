@@ -8,6 +8,7 @@ use crate::analysis::compare::comparable::Kind;
 use crate::analysis::history::entry::Entry;
 use crate::analysis::report::words::escape_controls;
 use crate::analysis::results::capacity::CapacityFigure;
+use crate::analysis::results::revision::Revision;
 use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::single_values::SingleValues;
@@ -113,6 +114,10 @@ impl Input {
             incidents,
             user_settings: record.user_settings().clone(),
         })
+    }
+
+    pub(super) fn revision(&self) -> Revision {
+        self.results[0].1.revision
     }
 
     pub(super) fn is_isr_cost(&self) -> bool {

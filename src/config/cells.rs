@@ -75,15 +75,13 @@ impl Workload {
 
     pub(crate) fn blocks(&self) -> Vec<Block> {
         let cells = self.cells();
-        let variant =
-            |cell: &Cell| ClusterVariant { log_layout: self.log_layout_of(cell), ..cell.cluster };
         let of_one_cluster = |a: &Cell, b: &Cell| match a.system {
             SystemKind::Kafka => {
                 b.system == SystemKind::Kafka && a.cluster.zone_rtt == b.cluster.zone_rtt
             }
             SystemKind::Ackmark => {
                 let started_with =
-                    |c: &Cell| (c.system, c.preset, c.engine, c.durability, variant(c));
+                    |c: &Cell| (c.system, c.preset, c.engine, c.durability, c.cluster);
                 let needs_own_cluster = |c: &Cell| {
                     !self.faults.is_empty() && c.partitions >= OWN_CLUSTER_PARTITIONS_MIN
                 };
@@ -95,7 +93,7 @@ impl Workload {
             preset: cells[0].preset,
             engine: cells[0].engine,
             durability: cells[0].durability,
-            cluster: variant(&cells[0]),
+            cluster: cells[0].cluster,
             cells: cells.to_vec(),
         };
         cells.chunk_by(of_one_cluster).map(block).collect()

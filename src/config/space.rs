@@ -108,7 +108,7 @@ impl Workload {
         if cell.system == SystemKind::Kafka {
             return (LogLayout::Segments, Preparation::Growing);
         }
-        let storage = StorageConfig::of(&self.cluster_of(cell), self.log_layout_of(cell));
+        let storage = StorageConfig::of(&self.cluster_of(cell), cell.cluster.log_layout);
         (storage.layout.under(cell.durability), storage.segment_preparation(cell.durability))
     }
 
@@ -123,7 +123,7 @@ impl Workload {
     pub(crate) fn retention_within(&self, budget_bytes: u64) -> u64 {
         let segment_bytes = self.cluster.segment_bytes;
         let mut trial = self.clone();
-        // The limit identifies a history's series, so a preset's choice of a journal must not move it.
+        // A preset's journal is not counted, so that every preset gets the same limit.
         trial.cluster.is_log_layout_set = true;
         let limits: Vec<u64> =
             (1..=budget_bytes / segment_bytes).map(|n| n * segment_bytes).collect();

@@ -291,10 +291,10 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
 }
 
 #[test]
-fn only_a_whole_survey_has_a_default_budget_of_four_minutes() {
+fn the_default_budget_is_four_minutes_except_for_a_search() {
     let root = tempfile::tempdir().unwrap();
     for (flags, words) in
-        [("--only=throughput", "takes 3m"), ("--need=1MB/s", "takes 3m"), ("--need=max", " 10m")]
+        [("--only=throughput", "takes 4m"), ("--need=1MB/s", "takes 4m"), ("--need=max", " 10m")]
     {
         let output = ackmark(&["survey", root.path().to_str().unwrap(), "--dry-run", flags]);
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");

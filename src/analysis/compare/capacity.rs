@@ -6,20 +6,15 @@ use super::gate::{Decision, Judged, Judgement, Limits};
 use super::reason::Reason;
 use super::report::{CellReport, Report};
 use super::row::{Metric, Row};
-use super::upgrade::Excuse;
 use super::verdict::Verdict;
 use crate::analysis::results::capacity::CapacityFigure;
 
-/// Returns an obstacle to the comparison for each setting in which the two searches differ, except
-/// the settings listed in `excused`, and one if they measured different metrics.
-pub(crate) fn obstacles(
-    base: &CapacityFigure,
-    new: &CapacityFigure,
-    excused: &[String],
-) -> Vec<Obstacle> {
+/// Returns an obstacle to the comparison for each setting in which the two searches differ, and one
+/// if they measured different metrics.
+pub(crate) fn obstacles(base: &CapacityFigure, new: &CapacityFigure) -> Vec<Obstacle> {
     let mut values = vec![("the metric", Some(&base.name), Some(&new.name))];
     let added = new.settings.keys().filter(|key| !base.settings.contains_key(*key));
-    let keys = base.settings.keys().chain(added).filter(|key| !excused.contains(key));
+    let keys = base.settings.keys().chain(added);
     values.extend(keys.map(|key| (key.as_str(), base.settings.get(key), new.settings.get(key))));
     let differing = values.into_iter().filter(|(_, base, new)| base != new);
     differing
@@ -39,7 +34,6 @@ pub(crate) fn judge(
     [base, new]: [&CapacityFigure; 2],
     report: Report,
     limits: Limits,
-    excuse: Option<&Excuse>,
 ) -> Judgement {
     let limit = limits.max_regression;
     let (verdict, decision) = decide(base, new, limit);
@@ -52,19 +46,11 @@ pub(crate) fn judge(
         verdict,
         ..Row::new(Metric::Rate, (1, 1))
     };
-    let reason = match decision {
-        Decision::Inconclusive => Some(Reason::note(
+    let reason = (decision == Decision::Inconclusive).then(|| {
+        Reason::note(
             "NEW did not fail at a load that BASE held; run a verdict at that load to decide",
-        )),
-        Decision::Regression => {
-            excuse.map(|excuse| excuse.reason(base.holds_per_s, new.holds_per_s, true))
-        }
-        Decision::Pass | Decision::NotJudged => None,
-    };
-    let decision = match reason {
-        Some(Reason::Excused(_)) => Decision::Inconclusive,
-        _ => decision,
-    };
+        )
+    });
     let figures =
         vec![Judged { cell: new.name.clone(), figure: row.name.clone(), limit, decision, reason }];
     let cells = vec![CellReport { name: new.name.clone(), rows: vec![row] }];
@@ -93,11 +79,6 @@ fn decide(base: &CapacityFigure, new: &CapacityFigure, limit: f64) -> (Verdict, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::compare::marks::{Mark, Method};
-    use crate::analysis::compare::report::{Options, compare};
-    use crate::analysis::compare::upgrade::Load;
-    use crate::analysis::results::folder;
-    use crate::analysis::results::sent_load::SentLoad;
 
     fn figure(holds_per_s: f64, fails_per_s: Option<f64>) -> CapacityFigure {
         CapacityFigure { name: String::new(), settings: [].into(), holds_per_s, fails_per_s }
@@ -121,29 +102,10 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_load_excuses_a_capacity_down_to_half_of_the_baseline() {
-        let load = |method| Load { method, sent: SentLoad::default(), knows_linger_scope: true };
-        let reused = Method { marks: vec![Mark::ReusedBodies] };
-        let excuse = Excuse::between(load(None), load(Some(&reused)), false);
-        let result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
-        let report = compare(&result, &result, &Options::everything(0.03, 1)).unwrap();
-        let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
-        for (holds, expected) in
-            [(95.0, Decision::Pass), (51.0, Decision::Inconclusive), (49.0, Decision::Regression)]
-        {
-            let figures = [&figure(100.0, Some(120.0)), &figure(holds, Some(holds + 1.0))];
-            assert_eq!(judge(figures, report.clone(), limits, excuse.as_ref()).decision, expected);
-        }
-    }
-
-    #[test]
     fn a_setting_that_only_one_search_has_is_an_obstacle() {
         let (base, mut new) = (figure(1.0, None), figure(2.0, None));
-        assert_eq!(obstacles(&base, &new, &[]), []);
+        assert_eq!(obstacles(&base, &new), []);
         new.settings.insert("preset".to_owned(), "fast".to_owned());
-        assert_eq!(
-            obstacles(&base, &new, &[])[0].what,
-            "preset is not set in BASE and fast in NEW"
-        );
+        assert_eq!(obstacles(&base, &new)[0].what, "preset is not set in BASE and fast in NEW");
     }
 }

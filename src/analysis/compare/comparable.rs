@@ -110,7 +110,8 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         }
     }
     let mut differences = differing_settings(base, new);
-    differences.retain(|(key, ..)| !super::method::explains(key, base, new));
+    differences
+        .retain(|(key, before, after)| !base.revision.explains(new.revision, key, before, after));
     for (key, base, new) in differences {
         add(Kind::Workload, format!("{key} is {base} in BASE and {new} in NEW"));
     }
@@ -142,6 +143,12 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
         }
     }
     found
+}
+
+/// Returns a note if another revision of the method measured `new` than `base`. `compare` shows such
+/// results side by side, but the regression gate does not judge them.
+pub(crate) fn change_of_method(base: &RunResult, new: &RunResult) -> Option<Obstacle> {
+    base.revision.change_to(new.revision).map(|what| Obstacle { kind: Kind::Workload, what })
 }
 
 /// Returns the key, the base value and the new value of each setting that differs between matching
@@ -177,7 +184,7 @@ pub(crate) fn implied_settings() -> BTreeMap<String, String> {
 /// the saturation rate is identified by that percentage, because the rate differs from run to run.
 pub(crate) fn identity(cell: &Cell) -> Factors {
     let rate_per_s = cell.factors.rate_per_s.filter(|_| cell.factors.rate_percent.is_none());
-    Factors { rate_per_s, ..cell.factors.clone() }
+    Factors { rate_per_s, ..cell.factors.with_configured_layout() }
 }
 
 /// Returns whether two cells of different runs measure the same thing, which makes them *twins*.

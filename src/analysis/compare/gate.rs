@@ -53,8 +53,8 @@ pub enum Decision {
     Pass,
     /// A regression beyond the limit.
     Regression,
-    /// A regression is neither shown nor ruled out: the data are too noisy, or something else, such
-    /// as a load that an upgrade of ackmark changed, may explain the slowdown.
+    /// A regression is neither shown nor ruled out: the data are too noisy, or stolen CPU time
+    /// may explain the slowdown.
     Inconclusive,
     /// The metric could not be judged, because it is missing or has too few samples.
     NotJudged,
@@ -102,11 +102,6 @@ impl Judged {
             reason: Some(Reason::note("the new result has no cell with the same settings")),
         }
     }
-
-    /// Returns whether a load that an upgrade of ackmark changed can explain the slowdown.
-    pub(super) fn is_excused(&self) -> bool {
-        matches!(self.reason, Some(Reason::Excused(_)))
-    }
 }
 
 /// The regression gate's result: the overall decision, and the decision on each metric.
@@ -148,8 +143,6 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
     let (_, high) = estimate.interval();
     if row.verdict == Verdict::Worse && estimate.log > allowed {
         return match &row.reason {
-            Some(Reason::Excused(_)) => (Decision::Inconclusive, row.reason.clone()),
-            Some(Reason::BeyondExcuse(_)) => (Decision::Regression, row.reason.clone()),
             Some(reason @ Reason::OneSearch) if estimate.log <= allowed + SEARCH_ERROR.ln_1p() => {
                 let advice = format!("{reason}; try --against or --history");
                 (Decision::Inconclusive, Some(Reason::Note(advice)))

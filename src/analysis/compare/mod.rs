@@ -18,8 +18,6 @@ pub(crate) mod capacity;
 pub mod comparable;
 mod fairness;
 pub mod gate;
-pub(crate) mod marks;
-pub(crate) mod method;
 pub(crate) mod outages;
 pub(crate) mod pairing;
 pub mod reason;
@@ -31,7 +29,6 @@ pub(crate) mod steal;
 pub(crate) mod summary;
 pub mod systems;
 pub mod text;
-pub(crate) mod upgrade;
 pub mod verdict;
 pub mod within;
 

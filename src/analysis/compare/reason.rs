@@ -9,10 +9,6 @@ use serde::{Serialize, Serializer};
 pub enum Reason {
     /// The metric is a rate whose confidence interval lacks the error of the saturation search.
     OneSearch,
-    /// An upgrade of ackmark changed the load, which can explain the slowdown.
-    Excused(String),
-    /// An upgrade of ackmark changed the load, but the slowdown is more than that can explain.
-    BeyondExcuse(String),
     /// An explanation on which no decision depends.
     Note(String),
 }
@@ -24,7 +20,7 @@ impl Reason {
             Reason::OneSearch => {
                 "the rate is a percentage of the saturation rate, which each run measures only once"
             }
-            Reason::Excused(text) | Reason::BeyondExcuse(text) | Reason::Note(text) => text,
+            Reason::Note(text) => text,
         }
     }
 

@@ -2,7 +2,6 @@
 
 use serde::Serialize;
 
-use super::upgrade::Excuse;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
@@ -244,18 +243,6 @@ fn report(
         |pair: &Pair| CellReport { name: pair.name.clone(), rows: rows(pair, paired, options) };
     let mut cells: Vec<CellReport> = pairs.iter().map(cell).collect();
     judge(&mut cells, options);
-    for report in &mut cells {
-        let cell = new.cells.iter().find(|cell| cell.name == report.name);
-        let excuse = cell.and_then(|cell| Excuse::of_cells((base, twin(base, cell)?), (new, cell)));
-        let Some(excuse) = excuse else { continue };
-        // If an upgrade of ackmark changed the load, each worse row says whether that change can
-        // explain it. This includes rate rows, because a report compares a rate only where the
-        // workload does not fix it.
-        for row in report.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
-            let values = row.base.zip(row.new);
-            row.reason = values.map(|(base, new)| excuse.reason(base, new, row.bigger_is_better));
-        }
-    }
     Report {
         report_version: REPORT_VERSION,
         base: side(sides.iter().map(|(base, _)| *base)),

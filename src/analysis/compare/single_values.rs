@@ -3,20 +3,16 @@
 //! One value on each side says nothing about noise, so a fixed and generous limit takes the place
 //! of a confidence interval.
 
-use crate::analysis::results::sent_load::SentLoad;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
 use crate::runtime::measure::histogram::PERCENTILES;
 
 use super::blocks::Endpoint;
 use super::comparable::{Kind, Obstacle, differing};
 use super::gate::{Decision, Judged, Judgement};
-use super::marks::{Mark, Method};
-use super::method::original;
 use super::outages::RETRY_BACKOFF_NS;
 use super::reason::Reason;
 use super::report::CellReport;
 use super::row::{Metric, Row};
-use super::upgrade::{Excuse, Load};
 use super::verdict::Verdict;
 
 /// The factor by which a single value may get worse. It is a judgement, not derived from
@@ -32,48 +28,19 @@ pub(crate) fn obstacles(base: &SingleValues, new: &SingleValues) -> Vec<Obstacle
     differing(&base.settings, &new.settings).into_iter().map(obstacle).collect()
 }
 
-/// Returns the method of `measured`, or `None` if it is that of the releases that recorded none.
-pub(crate) fn method(measured: &SingleValues) -> Option<Method> {
-    let mut method = original(&measured.name);
-    method.marks.push(Mark::KafkaLimits);
-    measured.has_kafka_limits.then_some(method)
-}
-
-/// Returns the slowdown that an upgrade of ackmark between `base` and `new` can explain.
-fn excuse(base: &SingleValues, new: &SingleValues) -> Option<Excuse> {
-    let methods = [base, new].map(method);
-    let [before, after] = methods.each_ref().map(|method| Load {
-        method: method.as_ref(),
-        sent: SentLoad::default(),
-        knows_linger_scope: true,
-    });
-    Excuse::between(before, after, false)
-}
-
 /// Adds a cell with the judged values of `base` to `judgement`, and updates the overall decision.
 pub(crate) fn judge(judgement: &mut Judgement, base: &SingleValues, new: &SingleValues) {
     let usual = judgement.limits.max_regression;
     // The decisions on cells that only the baseline has must stay after those that have a row.
     let row_count = judgement.report.cells.iter().map(|cell| cell.rows.len()).sum();
     let missing = judgement.figures.split_off(row_count);
-    let (excuse, mut rows) = (excuse(base, new), Vec::new());
+    let mut rows = Vec::new();
     for before in base.values.iter().filter(|value| value.is_judged && value.value > 0.0) {
         let after = new.values.iter().find(|value| value.name == before.name);
         let after = after.map(|after| after.value);
         let limit = limit(before, usual);
-        let (decision, reason) = match (decide(before, after, limit), after, &excuse) {
-            (Decision::Regression, Some(after), Some(excuse)) => {
-                let is_rate = before.unit == Unit::RecordsPerSecond;
-                match excuse.reason(before.value, after, is_rate) {
-                    reason @ Reason::Excused(_) => (Decision::Inconclusive, Some(reason)),
-                    reason => (Decision::Regression, Some(reason)),
-                }
-            }
-            (decision, None, _) => {
-                (decision, Some(Reason::note("the new result lacks this value")))
-            }
-            (decision, ..) => (decision, None),
-        };
+        let decision = decide(before, after, limit);
+        let reason = after.is_none().then(|| Reason::note("the new result lacks this value"));
         judgement.figures.push(Judged {
             cell: new.name.clone(),
             figure: before.name.clone(),

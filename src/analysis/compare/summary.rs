@@ -14,7 +14,6 @@ pub(crate) enum Detail {
 /// Why a metric neither passed nor failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Doubt {
-    ChangedLoad,
     StolenCpu,
     Noise,
     NotJudged,
@@ -23,7 +22,6 @@ pub(crate) enum Doubt {
 impl Doubt {
     fn words(self) -> &'static str {
         match self {
-            Doubt::ChangedLoad => "excused by a changed load",
             Doubt::StolenCpu => "slow while CPU time was stolen",
             Doubt::Noise => "too noisy",
             Doubt::NotJudged => "not judged",

@@ -172,10 +172,6 @@ pub(crate) fn judgement(judgement: &Judgement, detail: Detail) -> String {
     let mut text = summary::headline(figures.iter(), "the baseline");
     text.extend(lines(true));
     text.push_str(&document::text(&[heading(report)], UNLIMITED));
-    let excused = figures.iter().filter(|judged| judged.is_excused());
-    let excuses: BTreeSet<&str> =
-        excused.flat_map(|judged| &judged.reason).map(Reason::text).collect();
-    text.extend(excuses.iter().map(|excuse| format!("! {excuse}\n")));
     let undecided = metrics.iter().filter_map(|(judged, row)| doubt(judged, *row));
     text.extend(summary::undecided(undecided, detail));
     if detail == Detail::EveryMetric {
@@ -192,7 +188,6 @@ fn doubt(judged: &Judged, row: Option<&Row>) -> Option<(Doubt, Option<Change>)> 
     let doubt = match judged.decision {
         Decision::Pass | Decision::Regression => return None,
         Decision::NotJudged => Doubt::NotJudged,
-        Decision::Inconclusive if judged.is_excused() => Doubt::ChangedLoad,
         Decision::Inconclusive => Doubt::Noise,
     };
     let change = row.and_then(|row| {

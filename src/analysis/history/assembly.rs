@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 
 use crate::analysis::compare::row::Metric;
-use crate::analysis::compare::single_values;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
 
@@ -12,7 +11,8 @@ use super::entry::{Entry, EntryCell, Figure};
 use super::machines::digest;
 use super::settings;
 
-pub(super) const CAPACITY_WORKLOAD: &str = "capacity";
+pub(super) const SURVEY_WORKLOAD: &str = "survey";
+const CAPACITY_WORKLOAD: &str = "capacity";
 pub(super) const ISR_COST_WORKLOAD: &str = "isr-cost";
 /// The setting that lists the workload keys that the user set for `isr-cost`.
 pub(super) const USER_SETTINGS: &str = "--set";
@@ -30,13 +30,7 @@ impl Entry {
         joined.sent_loads = runs.iter().flat_map(|run| run.sent_loads.clone()).collect();
         workload.clone_into(&mut joined.workload);
         joined.cells.clear();
-        for Entry { workload: own_workload, cells, workload_settings, reread_settings, .. } in runs
-        {
-            if reread_settings.as_ref().map(Vec::len)
-                > joined.reread_settings.as_ref().map(Vec::len)
-            {
-                joined.reread_settings = reread_settings;
-            }
+        for Entry { workload: own_workload, cells, workload_settings, .. } in runs {
             joined.workload_settings.retain(|key, value| workload_settings.get(key) == Some(value));
             for mut cell in cells {
                 cell.name = format!("{own_workload}: {}", cell.name);
@@ -60,8 +54,7 @@ impl Entry {
                 .map(|fails| (capacity.holds_per_s.round(), fails.round())),
         };
         let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
-        let method = self.cells.first().and_then(|cell| cell.method.as_ref()?.of_search());
-        self.cells = vec![EntryCell { name, settings, figures: vec![figure], method }];
+        self.cells = vec![EntryCell { name, settings, figures: vec![figure], marks: None }];
         self.steal_percents.clear();
         self.sent_loads.truncate(1);
         CAPACITY_WORKLOAD.clone_into(&mut self.workload);
@@ -105,7 +98,7 @@ impl Entry {
             name: name.clone(),
             settings: digest(settings),
             figures: values.map(figure).collect(),
-            method: single_values::method(measured),
+            marks: None,
         });
         let own = settings::publishable(settings.clone()).into_iter();
         self.workload_settings.extend(own.map(|(key, value)| (format!("{name}: {key}"), value)));

@@ -10,12 +10,11 @@ use crate::analysis::compare::blocks::{
     BlockError, Blocks, Endpoint, complete_repeats, per_repeat,
 };
 use crate::analysis::compare::comparable;
-use crate::analysis::compare::marks::Method;
-use crate::analysis::compare::{method, outages, steal, upgrade};
+use crate::analysis::compare::{outages, steal};
 use crate::analysis::report::words::escape_controls;
 use crate::analysis::results::added_settings;
+use crate::analysis::results::revision::Revision;
 use crate::analysis::results::schema::{Cell, RunResult, Samples, Status};
-use crate::analysis::results::sent_load::SentLoad;
 use crate::analysis::statistics::bootstrap;
 use crate::runtime::measure::environment::{Cluster, RecordedEnvironment};
 use crate::runtime::measure::histogram::supported_percentiles;
@@ -56,6 +55,10 @@ pub struct Entry {
     pub workload: String,
     /// The cells that ran to their end.
     pub cells: Vec<EntryCell>,
+    /// The revision of the method that measured the run. Lines of releases up to 27354fc8 lack it;
+    /// see [`Entry::revision`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) revision: Option<Revision>,
     /// The facts by which the machine is recognised after a reboot. Lines of earlier releases lack
     /// this field, or some of those that follow.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -69,7 +72,7 @@ pub struct Entry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) repeats: Option<usize>,
     /// The settings from which the cells' digests were computed. They are used to explain a
-    /// mismatch, and to match runs across an upgrade.
+    /// mismatch, and to tell the user's change from a revision's.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) workload_settings: BTreeMap<String, String>,
     /// Tells an upgrade of ackmark from a change by the user; see [`settings::build_digest`].
@@ -78,17 +81,12 @@ pub struct Entry {
     /// The CPU steal in percent during each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) steal_percents: Vec<Option<f64>>,
-    /// The load generator's threads, linger and partitions in each of the entry's cells
-    /// (combinations of settings), in their order.
+    /// The kind of load in each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) sent_loads: Vec<SentLoad>,
     /// The tail percentiles that the regression gate judges by their [`median_repeat`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) median_repeats: Vec<MedianRepeat>,
-    /// The settings that an earlier release may have derived differently; see
-    /// [`upgrade::reread_settings`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) reread_settings: Option<Vec<String>>,
     /// The names of the cells whose values were measured only once, each with the names of the
     /// values that the regression gate judges.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -124,18 +122,21 @@ pub struct EntryCell {
     pub settings: String,
     /// The cell's metrics, in the result's order.
     pub figures: Vec<Figure>,
-    /// A description of how the cell was measured, such as its log layout and segment preparation.
-    /// The field is absent if the method is that of the releases that did not record one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub method: Option<Method>,
+    /// The marks, separated by commas, by which releases up to 27354fc8 described how the cell was
+    /// measured.
+    #[serde(default, rename = "method", skip_serializing)]
+    pub(super) marks: Option<String>,
+}
+
+/// The kind of load that a cell had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct SentLoad {
+    /// Whether the load ran at maximum throughput until it had written `load.write_bytes_max`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_burst: bool,
 }
 
 impl EntryCell {
-    /// Describes how the cell was measured, even if its release did not record that.
-    pub(super) fn method_text(&self) -> String {
-        self.method.clone().unwrap_or_else(|| method::original(&self.name)).into()
-    }
-
     pub(super) fn figure(&self, name: &str) -> Option<&Figure> {
         self.figures.iter().find(|figure| figure.name == name)
     }
@@ -206,15 +207,17 @@ impl Entry {
             machine_name: machine_name(&result.environment),
             workload: result.workload.name.clone(),
             cells,
+            revision: Some(result.revision),
             machine_facts: result.environment.machine_facts(),
             cluster: Some(result.environment.measured_cluster()),
             kafka_version: result.environment.kafka_version.get().cloned(),
             repeats: repeats.filter(|count| *count > 1).min(),
             workload_settings: settings::of(result),
             build_digest: Some(settings::build_digest(result)),
-            reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
-            sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
+            sent_loads: recorded_cells(result)
+                .map(|cell| SentLoad { is_burst: result.is_burst(cell) })
+                .collect(),
             median_repeats,
             ..Entry::default()
         })
@@ -241,14 +244,9 @@ impl Entry {
             };
             *table = std::mem::take(table).into_iter().map(escaped).collect();
         }
-        for EntryCell { name, figures, method, .. } in &mut self.cells {
+        for EntryCell { name, figures, .. } in &mut self.cells {
             let of_figures = figures.iter_mut().map(|figure| &mut figure.name);
             of_figures.chain([name]).for_each(escape_controls);
-            if let Some(method) = method {
-                let mut text = method.to_string();
-                escape_controls(&mut text);
-                *method = text.into();
-            }
         }
     }
 }
@@ -285,7 +283,7 @@ fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> 
         name: cell.name.clone(),
         settings: settings_digest(result, cell),
         figures,
-        method: method::of(cell),
+        marks: None,
     })
 }
 
@@ -312,9 +310,10 @@ fn rounded(value: f64) -> f64 {
 
 fn settings_digest(result: &RunResult, cell: &Cell) -> String {
     let mut settings = comparable::cell_settings(result, cell);
-    let mut factors = serde_json::to_value(comparable::identity(cell)).unwrap_or(Value::Null);
+    let identity = comparable::identity(cell);
+    let mut factors = serde_json::to_value(&identity).unwrap_or(Value::Null);
     let omitted =
-        added_settings::at_default(&result.series_part(result.workload_of(cell)), &cell.factors);
+        added_settings::at_default(&result.series_part(result.workload_of(cell)), &identity);
     settings.retain(|key, _| !omitted.contains(key));
     if let Value::Object(factors) = &mut factors {
         factors.retain(|key, _| !omitted.contains(&format!("factors.{key}")));
@@ -347,37 +346,6 @@ fn machine_name(environment: &RecordedEnvironment) -> String {
 mod tests {
     use super::*;
     use crate::analysis::results::folder;
-    use crate::analysis::results::method::Procedure;
-
-    #[test]
-    fn the_producers_and_replication_that_a_verdict_chose_continue_the_series_of_a_release() {
-        let path =
-            "fixtures/releases/e33e8d28/cluster-verdicts/survey-cluster/2026-12-30T10-27-02Z";
-        let earlier = folder::load(path.as_ref()).unwrap();
-        let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);
-        let (mut many, mut replicated) = (earlier.clone(), earlier.clone());
-        many.workload.load.extend(["producers", "threads"].map(|key| (key.to_owned(), 6.into())));
-        let mut observation = many.cells[0].observation("threads").unwrap().clone();
-        "producers".clone_into(&mut observation.factor);
-        many.cells[0].observed.push(observation);
-        replicated.workload.cluster.extend(
-            ["brokers", "replication_factor", "min_isr"].map(|key| (key.to_owned(), 4.into())),
-        );
-        assert!(
-            [&many, &replicated]
-                .iter()
-                .all(|result| first(result).settings != first(&earlier).settings)
-        );
-
-        many.continue_series_of_threads(1);
-        replicated.continue_cluster_series_of(&earlier.workload);
-        for later in [&many, &replicated] {
-            assert_eq!(first(&earlier).settings, first(later).settings);
-            assert_ne!(first(&earlier).method, first(later).method);
-            assert_eq!(comparable::obstacles(&earlier, later), comparable::obstacles(later, later));
-            assert_eq!(method::changes(&earlier, later).len(), 1);
-        }
-    }
 
     #[test]
     fn the_copies_of_shards_and_connections_in_earlier_results_change_no_series() {
@@ -395,18 +363,14 @@ mod tests {
     }
 
     #[test]
-    fn larger_logs_that_a_survey_chose_continue_the_series_as_a_change_of_method() {
-        let mut earlier = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
-        earlier.cells.iter_mut().for_each(|cell| cell.set_procedure(Procedure::UnbrokenRun));
-        let mut wide = earlier.clone();
-        wide.workload.cluster.insert("segment_bytes".to_owned(), (1 << 30).into());
-        let first = |result: &RunResult| Entry::new(result, "").unwrap().cells.remove(0);
-        assert_ne!(first(&earlier).settings, first(&wide).settings);
-
-        wide.continue_series_of(&earlier.workload);
-        assert_eq!(first(&earlier).settings, first(&wide).settings);
-        assert_ne!(first(&earlier).method, first(&wide).method);
-        assert_eq!(comparable::obstacles(&earlier, &wide), comparable::obstacles(&wide, &wide));
-        assert_eq!(method::changes(&earlier, &wide).len(), wide.cells.len());
+    fn a_layout_starts_a_series_if_the_user_chose_it_and_not_if_the_preset_did() {
+        let segments = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let digest = |result: &RunResult| settings_digest(result, &result.cells[0]);
+        for is_of_preset in [true, false] {
+            let mut journal = segments.clone();
+            "journal".clone_into(&mut journal.cells[0].factors.log_layout);
+            journal.cells[0].factors.preset_chose_layout = is_of_preset;
+            assert_eq!(digest(&journal) == digest(&segments), is_of_preset);
+        }
     }
 }

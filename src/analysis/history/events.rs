@@ -51,8 +51,7 @@ pub(super) enum Kind<'a> {
     /// A change of the environment: its description, and the step that coincides with it, if any.
     Environment(&'a str, Option<&'a Step>),
     Settings(&'a SettingChange),
-    /// A change of the measurement method, such as the log layout or the batching: the old method
-    /// and the new one.
+    /// A change of the method's revision: the old revision and the new one.
     Method(&'a str, &'a str),
 }
 

@@ -248,6 +248,7 @@ fn parse(line: &[u8]) -> Result<Option<Entry>, InvalidLine> {
     if run.history_version != HISTORY_VERSION {
         return Err(InvalidLine::Version(run.history_version));
     }
+    run.revision = Some(run.revision());
     run.escape_texts();
     Ok(Some(run))
 }

@@ -160,7 +160,7 @@ impl<'a> MetricGate<'a> {
     }
 
     /// Returns whether the latest run was significantly slower than the baseline.
-    pub(super) fn is_failing(&self) -> bool {
+    fn is_failing(&self) -> bool {
         self.pending.last().is_some_and(|run| run.has_failed)
     }
 
@@ -351,7 +351,7 @@ impl<'a> MetricGate<'a> {
 
     /// Starts a new baseline from `sample` and the pending runs that are within half the limit of
     /// it.
-    pub(super) fn accept(&mut self, sample: Sample<'a>) {
+    fn accept(&mut self, sample: Sample<'a>) {
         let reach = self.allowed() / 2.0;
         self.pending.retain(|run| (run.sample.cost - sample.cost).abs() <= reach);
         self.pending.push(Recorded { sample, has_failed: false });

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::analysis::compare::adapted;
 use crate::analysis::compare::comparable::Kind;
 
+use super::assembly::SURVEY_WORKLOAD;
 use super::entry::{Entry, EntryCell};
 use super::environment;
 
@@ -19,8 +20,6 @@ pub(super) struct Matcher<'a> {
     pub(super) earlier: Vec<&'a Entry>,
     hosts: BTreeMap<&'a str, &'a str>,
     allow: &'a [Kind],
-    /// Whether the new run may continue the runs of a release that read its files differently.
-    keeps_upgraded_settings: bool,
 }
 
 impl<'a> Matcher<'a> {
@@ -29,26 +28,20 @@ impl<'a> Matcher<'a> {
     pub(super) fn new(history: &'a [Entry], run: &'a Entry, allow: &'a [Kind]) -> Matcher<'a> {
         let hosts = environment::hosts(&history.iter().chain([run]).collect::<Vec<_>>());
         let earlier: Vec<_> = history.iter().filter(|earlier| !earlier.is_rerun()).collect();
-        let keeps_upgraded_settings = run.keeps_upgraded_settings(&earlier);
-        Matcher { run, earlier, hosts, allow, keeps_upgraded_settings }
-    }
-
-    /// Returns whether the new run is the unchanged job of `earlier`, whose release derived other
-    /// settings from the same files.
-    pub(super) fn continues(&self, earlier: &Entry) -> bool {
-        self.keeps_upgraded_settings && self.run.continues(earlier)
+        Matcher { run, earlier, hosts, allow }
     }
 
     pub(super) fn allows(&self, kind: Kind) -> bool {
         self.allow.contains(&kind)
     }
 
-    /// Returns the earlier runs that have the new run's environment and at least one of its cells.
+    /// Returns the earlier runs that have the new run's revision of the method, its environment and at
+    /// least one of its cells.
     ///
     /// A run that awaits acceptance cannot be the first of them. After another run, which `--allow`
     /// can make comparable, it is judged like any other before it enters a baseline.
     pub(super) fn comparable(&self) -> Vec<&'a Entry> {
-        let earlier = self.earlier.iter().copied();
+        let earlier = self.earlier.iter().copied().filter(|run| self.shares_revision(run));
         let matching = earlier.filter(|run| self.shares_environment(run) && self.shares_cell(run));
         matching.skip_while(|run| run.awaits_acceptance()).collect()
     }
@@ -69,6 +62,29 @@ impl<'a> Matcher<'a> {
         runs
     }
 
+    pub(super) fn shares_revision(&self, earlier: &Entry) -> bool {
+        earlier.revision() == self.run.revision()
+    }
+
+    /// Returns the latest of the `comparable` runs that needs no acceptance, if the user has since
+    /// replaced one of its cells by a cell that has no baseline, as by changing one part of the
+    /// workload.
+    pub(super) fn partly_replaced(&self, comparable: &[&'a Entry]) -> Option<&'a Entry> {
+        let latest = *comparable.iter().rfind(|run| !run.awaits_acceptance())?;
+        let lacks_baseline = |cell: &EntryCell| self.baseline_runs(comparable, cell).is_empty();
+        (self.replaces_cell(latest) && self.run.cells.iter().any(lacks_baseline)).then_some(latest)
+    }
+
+    /// Returns whether the user replaced a cell of `earlier` by another. A survey chooses the rates
+    /// of some of its cells itself.
+    pub(super) fn replaces_cell(&self, earlier: &Entry) -> bool {
+        !self.allows(Kind::Workload)
+            && self.run.workload != SURVEY_WORKLOAD
+            && earlier.cells.iter().any(|cell| self.misses(earlier, cell))
+            && self.run.cells.iter().any(|cell| self.twin(earlier, cell).is_none())
+            && !self.run.is_upgrade_of(earlier)
+    }
+
     /// Returns whether `earlier` counts as measured on the new run's machine and cluster.
     pub(super) fn shares_environment(&self, earlier: &Entry) -> bool {
         let host = |run: &Entry| self.hosts.get(run.machine.as_str()).copied();
@@ -87,7 +103,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns the cell of `earlier` that measured the same as `cell`, a cell of the new run.
-    fn twin(&self, earlier: &'a Entry, cell: &EntryCell) -> Option<&'a EntryCell> {
+    fn twin<'e>(&self, earlier: &'e Entry, cell: &EntryCell) -> Option<&'e EntryCell> {
         earlier.cells.iter().find(|other| self.are_twins(earlier, other, cell))
     }
 
@@ -119,7 +135,8 @@ impl<'a> Matcher<'a> {
     }
 
     fn has_same_settings(&self, earlier: &Entry, one: &EntryCell, other: &EntryCell) -> bool {
-        one.settings == other.settings || self.allows(Kind::Workload) || self.continues(earlier)
+        one.settings == other.settings && self.run.has_linger_scope_of(earlier)
+            || self.allows(Kind::Workload)
     }
 }
 

@@ -9,14 +9,13 @@ use crate::runtime::measure::machine::differences;
 use super::continuity::is_same_cluster;
 use super::entry::{Entry, EntryCell};
 use super::matching::Matcher;
-use super::names::without_rate;
 use super::{environment, settings, text};
 
 /// The largest ratio between two achieved rates that is not reported as a change of the rate
 /// setting.
 const RATE_RATIO_MAX: f64 = 1.1;
 
-/// How a run differs from the closest run of a history that has no comparable one.
+/// How a run differs from the closest run of a history, if some or all of its cells cannot be compared.
 #[derive(Debug, Serialize)]
 pub(super) struct Mismatch {
     /// The commit and the start time of the closest run.
@@ -27,6 +26,9 @@ pub(super) struct Mismatch {
     pub(super) allow: Vec<Kind>,
     /// Whether a new machine or an upgrade of ackmark explains all differences.
     pub(super) expected: bool,
+    /// Whether the closest run has another revision of the method.
+    #[serde(skip)]
+    pub(super) has_new_revision: bool,
     /// The changes since the closest run, the worst first. They are not judged.
     pub(super) changes: Vec<Change>,
 }
@@ -44,24 +46,27 @@ pub(super) struct Change {
 }
 
 impl Mismatch {
-    /// Compares the new run with the closest earlier one. Returns `None` if the history is empty.
-    /// `metrics` names the metrics of a cell whose changes are listed.
+    /// Compares the new run with the [`reference`] run, if there is one. `metrics` names the metrics
+    /// of a cell whose changes are listed.
     pub(super) fn of(
         matcher: &Matcher<'_>,
         metrics: impl Fn(&EntryCell) -> Vec<String>,
     ) -> Option<Mismatch> {
-        let (run, closest) = (matcher.run, closest(matcher)?);
+        let (run, closest) = (matcher.run, reference(matcher)?);
         let (mut differences, mut allow) = (Vec::new(), Vec::new());
+        differences.extend(closest.revision().change_to(run.revision()));
+        let has_new_revision = !matcher.shares_revision(closest);
+        let has_other_cells = !matcher.shares_cell(closest) || matcher.replaces_cell(closest);
         if !matcher.shares_environment(closest) {
             differences.extend(environment_differences(closest, run));
             allow.push(Kind::Environment);
         }
-        if !matcher.shares_cell(closest) {
+        if has_other_cells && !(has_new_revision && run.is_upgrade_of(closest)) {
             differences.push(workload_difference(closest, run));
             allow.push(Kind::Workload);
         }
         // Even under `--allow workload`, the regression gate matches cells by their names.
-        if !run.cells.iter().any(|cell| closest.cell(&cell.name).is_some()) {
+        if has_new_revision || !run.cells.iter().any(|cell| closest.cell(&cell.name).is_some()) {
             allow.clear();
         }
         Some(Mismatch {
@@ -70,6 +75,7 @@ impl Mismatch {
             differences,
             allow,
             expected: is_expected(matcher, closest),
+            has_new_revision,
             changes: changes(closest, run, metrics),
         })
     }
@@ -91,12 +97,34 @@ impl Change {
     }
 }
 
-/// Returns whether a changed workload or cluster leaves `history` without a run that is comparable
-/// with `run`. A first run, a new machine and an upgrade of ackmark are not such changes.
+/// Returns whether a changed workload or cluster leaves cells of `run` without a comparable run in
+/// `history`. A first run, a new machine and an upgrade of ackmark are not such changes.
 pub(crate) fn loses_baseline(history: &[Entry], run: &Entry, allow: &[Kind]) -> bool {
     let matcher = Matcher::new(history, run, allow);
-    matcher.comparable().is_empty()
-        && closest(&matcher).is_some_and(|closest| !is_expected(&matcher, closest))
+    reference(&matcher).is_some_and(|earlier| !is_expected(&matcher, earlier))
+}
+
+/// Returns the earlier run against which the new run's differences are explained. Returns `None` if
+/// the history is empty, or if no difference prevents the comparison.
+fn reference<'a>(matcher: &Matcher<'a>) -> Option<&'a Entry> {
+    match &matcher.comparable()[..] {
+        [] => predecessor(matcher).or_else(|| closest(matcher)),
+        comparable => matcher.partly_replaced(comparable),
+    }
+}
+
+/// Returns the latest run of the same job under another revision of the method.
+///
+/// A revision explains other settings only once, so that a later change of the same setting is the
+/// user's. Jobs that share a history each have their own predecessor.
+fn predecessor<'a>(matcher: &Matcher<'a>) -> Option<&'a Entry> {
+    let runs = matcher.earlier.iter().copied().filter(|run| !run.awaits_acceptance());
+    let (current, others): (Vec<&Entry>, Vec<&Entry>) = runs
+        .filter(|run| matcher.shares_environment(run))
+        .partition(|run| matcher.shares_revision(run));
+    let latest = others.into_iter().rfind(|earlier| is_expected(matcher, earlier))?;
+    let has_successor = current.iter().any(|run| run.is_upgrade_of(latest));
+    (matcher.shares_cell(latest) || !has_successor).then_some(latest)
 }
 
 /// Returns the latest of the earlier runs that are most like the new one and can start a baseline.
@@ -105,6 +133,7 @@ fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Entry> {
         |earlier| {
             (
                 matcher.shares_environment(earlier),
+                matcher.shares_revision(earlier),
                 // An upgrade explains differences only on its first run. After that, the lines of
                 // earlier builds, least of all those without settings, must not hide a change of the
                 // workload.
@@ -124,36 +153,8 @@ fn is_expected(matcher: &Matcher<'_>, earlier: &Entry) -> bool {
     let run = matcher.run;
     let has_same_cluster = matcher.allows(Kind::Environment)
         || is_same_cluster(earlier.cluster.as_ref(), run.cluster.as_ref());
-    has_same_cluster
-        && (matcher.shares_cell(earlier)
-            || is_upgrade_alone(earlier, run)
-            || has_reread_acks(matcher, earlier))
-}
-
-/// Returns whether the new run has other cells than `earlier` only because an upgrade read another
-/// `acks` from the same file. Runs with different `acks` are never compared.
-fn has_reread_acks(matcher: &Matcher<'_>, earlier: &Entry) -> bool {
-    let run = matcher.run;
-    let other_words = |cell: &EntryCell| {
-        cell.name.split(' ').filter(|word| !word.starts_with("acks=")).collect::<Vec<_>>().join(" ")
-    };
-    let is_namesake =
-        |then: &EntryCell| run.cells.iter().any(|now| other_words(now) == other_words(then));
-    run.may_have_reread_acks()
-        && matcher.continues(earlier)
-        && earlier.cells.iter().any(is_namesake)
-}
-
-/// Returns whether `run` comes from another build of ackmark than `earlier`, has a cell of the same
-/// name, and has every setting of `earlier` with the same value.
-///
-/// An upgrade may add settings, but it changes none: a new default continues the series as a change
-/// of method. A setting that has returned to its default is therefore the user's change.
-fn is_upgrade_alone(earlier: &Entry, run: &Entry) -> bool {
-    !run.has_build_of(earlier)
-        && namesakes(earlier, run).is_some()
-        && settings::changed(earlier, run).is_empty()
-        && settings::removed(earlier, run).is_empty()
+    let has_same_cells = matcher.shares_cell(earlier) && !matcher.replaces_cell(earlier);
+    has_same_cluster && (has_same_cells || run.is_upgrade_of(earlier))
 }
 
 fn environment_differences(earlier: &Entry, run: &Entry) -> Vec<String> {
@@ -173,12 +174,9 @@ fn environment_differences(earlier: &Entry, run: &Entry) -> Vec<String> {
 
 /// Describes what differs between the cells of `earlier` and of `run`.
 fn workload_difference(earlier: &Entry, run: &Entry) -> String {
-    let mut changed = settings::changed(earlier, run);
-    if changed.is_empty() {
-        changed = match run.has_build_of(earlier) {
-            true => settings::added_or_removed(earlier, run),
-            false => settings::removed(earlier, run),
-        };
+    let mut changed = settings::changed_by_user(earlier, run);
+    if changed.is_empty() && run.has_build_of(earlier) {
+        changed = settings::added_or_removed(earlier, run);
     }
     if !changed.is_empty() {
         let changed =
@@ -186,7 +184,7 @@ fn workload_difference(earlier: &Entry, run: &Entry) -> String {
         return changed.collect::<Vec<_>>().join("; ");
     }
     // The lines of earlier releases have no settings, only cell names, digests and values.
-    let Some((then, now)) = namesakes(earlier, run) else {
+    let Some((then, now)) = run.namesakes(earlier) else {
         let [then, now] = [earlier, run].map(|run| {
             run.cells.iter().map(|cell| cell.name.as_str()).collect::<Vec<_>>().join(", ")
         });
@@ -204,14 +202,6 @@ fn workload_difference(earlier: &Entry, run: &Entry) -> String {
          results names the settings",
         now.name
     )
-}
-
-/// Returns the first cells of `earlier` and of `run` whose names differ at most in the rate.
-fn namesakes<'a>(earlier: &'a Entry, run: &'a Entry) -> Option<(&'a EntryCell, &'a EntryCell)> {
-    earlier.cells.iter().find_map(|then| {
-        let is_namesake = |now: &&EntryCell| without_rate(&now.name) == without_rate(&then.name);
-        Some((then, run.cells.iter().find(is_namesake)?))
-    })
 }
 
 fn changes(

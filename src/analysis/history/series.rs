@@ -77,7 +77,7 @@ pub struct Series {
     pub points: Vec<Point>,
     /// The steps, oldest first.
     pub steps: Vec<Step>,
-    /// The changes of measurement method (such as the log layout), oldest first. Steps are searched
+    /// The changes of the method's revision, oldest first. Steps are searched
     /// for between them, not across them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub method_changes: Vec<MethodChange>,
@@ -158,14 +158,14 @@ pub(super) struct SettingChange {
     pub(super) is_allowed: bool,
 }
 
-/// A change in how a cell was measured, such as its log layout or segment preparation.
+/// A change of the revision of the method that measured a series.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MethodChange {
     /// The index of the first run with the new method.
     pub at: usize,
-    /// The old method.
+    /// The old revision, as in `run revision 2`.
     pub before: String,
-    /// The new method.
+    /// The new revision.
     pub after: String,
 }
 
@@ -213,11 +213,8 @@ pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Ent
     let machines = machines(runs, joining);
     let alternating = alternating_cells(runs, &machines);
     let mut all: Vec<(Series, Vec<&Entry>)> = Vec::new();
-    // The method of each series' latest run that is not a rerun.
-    let mut methods: Vec<String> = Vec::new();
     for (run, machine) in runs.iter().zip(machines) {
         for cell in &run.cells {
-            let method = cell.method_text();
             let is_joined = joining.any_settings
                 || joining.replaced_settings
                     && !alternating.contains(&(machine, cell.name.as_str()));
@@ -228,11 +225,23 @@ pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Ent
                     adapted::is_unaffected(&cell.name, &figure.name)
                         && sources.last().is_some_and(|last| run.adapts(last, &cell.name))
                 };
-                let is_it = |(series, sources): &(Series, Vec<&Entry>)| {
+                let has_settings = |(series, sources): &(Series, Vec<&Entry>)| {
+                    let has_scope =
+                        sources.last().is_some_and(|last| run.has_linger_scope_of(last));
+                    is_joined
+                        || series.settings == cell.settings && has_scope
+                        || is_adapted(sources)
+                };
+                // A revision may change the settings of an unchanged job.
+                let is_revised = |(_, sources): &(Series, Vec<&Entry>)| {
+                    sources.last().is_some_and(|last| {
+                        last.revision() != run.revision() && run.is_upgrade_of(last)
+                    })
+                };
+                let is_metric = |(series, _): &(Series, Vec<&Entry>)| {
                     series.machine == machine
                         && series.cell == cell.name
                         && series.figure == figure.name
-                        && (is_joined || series.settings == cell.settings || is_adapted(sources))
                 };
                 let point = Point {
                     started_at: run.started_at.clone(),
@@ -241,9 +250,10 @@ pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Ent
                     value: figure.value,
                     interval: figure.interval,
                 };
-                let index = all.iter().position(is_it).unwrap_or(all.len());
+                let index = (all.iter().position(|known| is_metric(known) && has_settings(known)))
+                    .or_else(|| all.iter().rposition(|known| is_metric(known) && is_revised(known)))
+                    .unwrap_or(all.len());
                 if index == all.len() {
-                    methods.push(method.clone());
                     let series = Series {
                         machine: machine.to_owned(),
                         cell: cell.name.clone(),
@@ -256,12 +266,16 @@ pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Ent
                     all.push((series, Vec::new()));
                 }
                 let (series, sources) = &mut all[index];
-                if methods[index] != method && !run.is_rerun() {
-                    let before = std::mem::replace(&mut methods[index], method.clone());
+                let latest = sources.iter().rfind(|earlier| !earlier.is_rerun());
+                let before = latest.map(|latest| latest.revision());
+                if let Some(before) =
+                    before.filter(|before| *before != run.revision() && !run.is_rerun())
+                {
+                    series.settings.clone_from(&cell.settings);
                     series.method_changes.push(MethodChange {
                         at: series.points.len(),
-                        before,
-                        after: method.clone(),
+                        before: before.to_string(),
+                        after: run.revision().to_string(),
                     });
                 }
                 series.machine_name = run.place();

@@ -100,12 +100,31 @@ pub(super) fn added_or_removed(earlier: &Entry, later: &Entry) -> Vec<(String, S
     comparable::differing(&before, &after)
 }
 
-/// Returns the settings that only `earlier` has and that have no implied value, in the form of
-/// [`changed`].
-pub(super) fn removed(earlier: &Entry, later: &Entry) -> Vec<(String, String, String)> {
-    let mut removed = added_or_removed(earlier, later);
-    removed.retain(|(key, ..)| {
-        !later.workload_settings.contains_key(key) && !IMPLIED.contains_key(key)
-    });
-    removed
+/// Returns the changes from `earlier` to `later` that an upgrade of ackmark cannot explain, in the
+/// form of [`changed`].
+///
+/// An upgrade may add settings, but changes only those that its revision of the method lists. A
+/// setting that has returned to its default is therefore the user's change.
+pub(super) fn changed_by_user(earlier: &Entry, later: &Entry) -> Vec<(String, String, String)> {
+    let is_removed =
+        |key: &str| !later.workload_settings.contains_key(key) && !IMPLIED.contains_key(key);
+    // A part stores only the settings in which it differs from the main part, so a key that is new
+    // in a known part has changed.
+    let is_new_in_part = |key: &str| {
+        let of_part = |known: &String| part_of(known) == part_of(key);
+        part_of(key).is_some()
+            && !earlier.workload_settings.contains_key(key)
+            && earlier.workload_settings.keys().any(of_part)
+    };
+    let mut changes = changed(earlier, later);
+    let one_sided = added_or_removed(earlier, later).into_iter();
+    changes.extend(one_sided.filter(|(key, ..)| is_removed(key) || is_new_in_part(key)));
+    let [then, now] = [earlier, later].map(Entry::revision);
+    changes.retain(|(key, before, after)| !then.explains(now, key, before, after));
+    changes
+}
+
+/// Returns the name of the part to which the setting `key` belongs, unless that is the main part.
+fn part_of(key: &str) -> Option<&str> {
+    key.strip_prefix("part.")?.split('.').next()
 }

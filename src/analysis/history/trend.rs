@@ -62,8 +62,10 @@ impl Series {
         // Settings that keep alternating, as those of a matrix's jobs do, would mark every run.
         let is_marked = !environment::alternates(digests);
         for (pair, digests) in counted.windows(2).zip(digests.windows(2)) {
-            if is_marked && digests[0] != digests[1] {
-                let what = settings_change(runs[pair[0]], runs[pair[1]]);
+            let (earlier, later) = (runs[pair[0]], runs[pair[1]]);
+            let is_revised = earlier.revision() != later.revision() && later.is_upgrade_of(earlier);
+            if is_marked && digests[0] != digests[1] && !is_revised {
+                let what = settings_change(earlier, later);
                 self.setting_changes.push(SettingChange { at: pair[1], what, is_allowed });
             }
         }
@@ -92,7 +94,7 @@ impl Series {
     }
 
     /// Divides the counted points into the parts that are searched separately: one for each period
-    /// with one method (such as a log layout) and, unless `any_settings`, for each set of settings.
+    /// with one revision of the method and, unless `any_settings`, for each set of settings.
     fn parts(&self, counted: &[usize], digests: &[&str], any_settings: bool) -> Vec<Vec<usize>> {
         let mut keys = Vec::new();
         let mut parts: Vec<Vec<usize>> = Vec::new();

@@ -83,7 +83,7 @@ fn along<'a>(result: &'a RunResult, axis: &'static Axis) -> Vec<Growth<'a>> {
         if axis.name == "connections" && !cell.used_all_connections(result) {
             continue;
         }
-        let mut others = cell.factors.clone();
+        let mut others = cell.factors.with_configured_layout();
         (axis.drop)(&mut others);
         if others.rate_percent.is_some() {
             // The rate is a percentage of each cell's own saturation rate, so it may differ between

@@ -14,9 +14,11 @@ use crate::config::keys::units;
 /// many partitions or idle ones.
 pub fn bars(result: &RunResult) -> Vec<Bar> {
     let of_cell = |cell: &Cell| {
-        let twin = |factors: Factors| result.cells.iter().find(|other| other.factors == factors);
-        let single = twin(Factors { partitions: 1, ..cell.factors.clone() });
-        let quiet = twin(Factors { idle_partitions: 0, ..cell.factors.clone() });
+        let twin = |factors: Factors| {
+            result.cells.iter().find(|other| other.factors.with_configured_layout() == factors)
+        };
+        let single = twin(Factors { partitions: 1, ..cell.factors.with_configured_layout() });
+        let quiet = twin(Factors { idle_partitions: 0, ..cell.factors.with_configured_layout() });
         let idle = cell.factors.idle_partitions > 0;
         let of_many =
             single.filter(|_| f64::from(cell.factors.partitions) >= TARGETS.scale.p50.applies_from);

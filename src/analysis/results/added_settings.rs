@@ -40,8 +40,7 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
         [("cluster", CLUSTER), ("load", LOAD), ("flush", FLUSH), ("factors", FACTORS)]
     {
         for (key, value) in actual[table].as_object().into_iter().flatten() {
-            // `linger_scope` is always omitted, because a history marks a new scope as a change of
-            // method within the same series.
+            // Stored digests never covered `linger_scope`, so a history compares it separately.
             let is_omitted = key == "linger_scope" || defaults[table][key] == *value;
             if released.split(' ').all(|old| old != key) && is_omitted {
                 keys.insert(format!("{table}.{key}"));

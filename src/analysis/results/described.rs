@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::method::PAYLOAD_DIGEST;
+use super::series_settings::PAYLOAD_DIGEST;
 use crate::config::cells::Cell as Planned;
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::replication::load::FlushTable;

@@ -11,9 +11,6 @@ pub(crate) struct SingleValues {
     /// The settings that must be equal in comparable measurements.
     pub(crate) settings: BTreeMap<String, String>,
     pub(crate) values: Vec<SingleValue>,
-    /// Whether the cluster had Kafka's fetch limits and append linger, which earlier releases did
-    /// not impose.
-    pub(crate) has_kafka_limits: bool,
 }
 
 #[derive(Clone, Debug)]

@@ -7,11 +7,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
+use super::revision::Revision;
 use super::schema::{
     Cell, Differences, RecordedEnvironment, RunResult, Status, Tool, Warning, Workload,
 };
-use super::stored_warnings;
 use super::sweeps::Sweep;
+use super::{stored_revision, stored_warnings};
 use crate::runtime::measure::environment::Fact;
 use crate::runtime::measure::warning::Severity;
 
@@ -23,6 +24,7 @@ const TYPED_WARNINGS: &str = "typed_warnings";
 struct Stored<'a> {
     schema_version: u32,
     tool: Tool,
+    revision: Option<Revision>,
     run_id: String,
     started_at: String,
     wall_time_s: f64,
@@ -61,6 +63,7 @@ impl Serialize for RunResult {
         let stored = Stored {
             schema_version: self.schema_version,
             tool: self.tool.clone(),
+            revision: Some(self.revision),
             run_id: self.run_id.clone(),
             started_at: self.started_at.clone(),
             wall_time_s: self.wall_time_s,
@@ -83,9 +86,14 @@ impl<'de> Deserialize<'de> for RunResult {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RunResult, D::Error> {
         let stored = Stored::deserialize(deserializer)?;
         let (environment, warnings) = read(stored.environment, &stored.warnings);
+        let revision = stored.revision.unwrap_or_else(|| {
+            let is_external = environment.measured_cluster().is_external();
+            stored_revision::of_result(&stored.workload, &stored.cells, is_external)
+        });
         Ok(RunResult {
             schema_version: stored.schema_version,
             tool: stored.tool,
+            revision,
             run_id: stored.run_id,
             started_at: stored.started_at,
             wall_time_s: stored.wall_time_s,

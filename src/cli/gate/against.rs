@@ -123,6 +123,7 @@ impl Arguments {
     }
 
     /// Runs `program` and this executable interleaved, until all rounds are done or `stop` is set.
+    /// If the two have different revisions of the method, only one round is run.
     pub fn run(
         &self,
         program: &Path,
@@ -154,6 +155,9 @@ impl Arguments {
             results.sort_by_key(|(side, _)| *side == Side::New);
             let mut results = results.into_iter().map(|(_, result)| result);
             session.rounds.extend(results.next().zip(results.next()));
+            if session.change_of_method().is_some() {
+                break;
+            }
         }
         Ok(session)
     }
@@ -248,6 +252,11 @@ impl Arguments {
 }
 
 impl Session {
+    /// Describes the change, if the two executables measure with different revisions of the method.
+    pub fn change_of_method(&self) -> Option<String> {
+        self.rounds.first().and_then(|(base, new)| base.revision.change_to(new.revision))
+    }
+
     /// Writes `judgement` to `gate.json` in the folder of the runs.
     pub fn keep(&self, judgement: &Judgement) -> Result<(), Failure> {
         let file = self.folder.join("gate.json");

@@ -10,6 +10,7 @@ use std::sync::atomic::Ordering;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use serde_json::json;
 
 use crate::analysis::compare::blocks::BlockError;
 use crate::analysis::compare::comparable::{Kind, are_twins};
@@ -17,9 +18,9 @@ use crate::analysis::compare::gate::{self, Decision, Judgement, Limits};
 use crate::analysis::compare::report::{self, Endpoints, Options, Report};
 use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::text;
-use crate::analysis::compare::upgrade::{self, Excuse};
 use crate::analysis::compare::verdict::Correction;
 use crate::analysis::compare::{capacity, comparable};
+use crate::analysis::history::gate::Outcome;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
@@ -32,8 +33,9 @@ use super::{share, signals};
 const EXIT_STATUS_HELP: &str = "\
 Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or results that cannot be
 compared; 3 a run is not valid, or nothing could be judged; 4 different environment or cluster;
-5 not compared, because the workload or the cluster differs from all runs of the history, or
-inconclusive, with --fail-on-inconclusive; 130 interrupted.
+5 not compared, because the workload or the cluster differs from all runs of the history, or the
+method's revision from that of --baseline or --against; or inconclusive, with
+--fail-on-inconclusive; 130 interrupted.
 
 A metric fails if its estimated regression exceeds the limit and is too large to be noise.
 --history measures the noise between runs, --baseline sees only the noise within each run, and
@@ -72,8 +74,7 @@ pub struct GateArguments {
     #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "p50,p99",
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
-    /// Exit with status 5 if a regression cannot be ruled out because of noise, a missing metric or
-    /// a changed load
+    /// Exit with status 5 if a regression cannot be ruled out because of noise or a missing metric
     #[arg(long)]
     fail_on_inconclusive: bool,
     /// List every metric, and not only those that failed
@@ -112,12 +113,22 @@ pub fn run(mut arguments: GateArguments) -> Result<Exit, Failure> {
                 super::say(&format!("interrupted after {done} rounds; they are in {folder}"));
                 return Ok(Exit::Interrupted);
             }
+            if let Some(change) = session.change_of_method() {
+                return not_compared(arguments, &change, "Pass a newer build to --against.");
+            }
             let judgement = judge_rounds(arguments, &session.rounds)?;
             session.keep(&judgement)?;
             finish(arguments, &judgement)
         }
         (None, Some(baseline), Some(new)) => {
-            let judgement = judge_stored(arguments, baseline, new)?;
+            let (base, new) = (Input::load(baseline)?, Input::load(new)?);
+            let [before, after] = [&base, &new].map(Input::revision);
+            // Results of different methods are refused with what else distinguishes them.
+            if let Some(change) = before.change_to(after).filter(|_| before.method == after.method)
+            {
+                return not_compared(arguments, &change, "Record a new baseline.");
+            }
+            let judgement = judge_stored(arguments, &base, &new)?;
             finish(arguments, &judgement)
         }
         (None, ..) => Err(Failure {
@@ -128,9 +139,27 @@ pub fn run(mut arguments: GateArguments) -> Result<Exit, Failure> {
     }
 }
 
-fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Judgement, Failure> {
-    let (base, new) = (Input::load(base)?, Input::load(new)?);
-    for (side, input) in [("BASE", &base), ("NEW", &new)] {
+/// Reports that the `change` of the method leaves nothing to judge. Unlike a history, a stored result
+/// or another build is not replaced by itself, so the job fails until the user follows `advice`.
+fn not_compared(arguments: &GateArguments, change: &str, advice: &str) -> Result<Exit, Failure> {
+    match arguments.common.json {
+        true => {
+            compare::print_json(&json!({ "decision": Outcome::NotCompared, "notes": [change] }))?
+        }
+        false => super::print(&format!(
+            "Result: NOT COMPARED. Since the baseline, {change}.\n{advice}\n\
+             gate: NOT COMPARED, the baseline has another revision of the method\n"
+        ))?,
+    }
+    Ok(Exit::Inconclusive)
+}
+
+fn judge_stored(
+    arguments: &GateArguments,
+    base: &Input,
+    new: &Input,
+) -> Result<Judgement, Failure> {
+    for (side, input) in [("BASE", base), ("NEW", new)] {
         for what in input.disturbances() {
             super::say(&format!("ackmark: warning: {side} was disturbed: {what}"));
         }
@@ -151,13 +180,13 @@ fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Ju
         }
     }
     if base.is_isr_cost() && new.is_isr_cost() {
-        return isr_cost::judge(arguments, &base, &new);
+        return isr_cost::judge(arguments, base, new);
     }
     let report = match (&base.results[..], &new.results[..]) {
         ([(_, base_result)], [(_, new_result)]) if !base.is_survey && !new.is_survey => {
             compare_stored(arguments, base_result, new_result)?
         }
-        _ => compare_surveys(arguments, &base, &new, compare_stored)?,
+        _ => compare_surveys(arguments, base, new, compare_stored)?,
     };
     Ok(gate::judge(report, limits(arguments)))
 }
@@ -171,17 +200,10 @@ fn judge_capacities(
 ) -> Result<Judgement, Failure> {
     let mut obstacles = comparable::obstacles(base, new);
     obstacles.retain(|obstacle| obstacle.kind != Kind::Workload);
-    obstacles.extend(capacity::obstacles(
-        figures[0],
-        figures[1],
-        &upgrade::excused_settings(base, new),
-    ));
+    obstacles.extend(capacity::obstacles(figures[0], figures[1]));
     let allowed = compare::overridden(obstacles, &arguments.common.allow)?;
     let report = Report { allowed, ..done(report::compare(base, new, &options(arguments)))? };
-    let base = &upgrade::aligned(base, new);
-    let mut cells = base.cells.iter().zip(&new.cells);
-    let excuse = cells.find_map(|(before, after)| Excuse::of_cells((base, before), (new, after)));
-    Ok(capacity::judge(figures, report, limits(arguments), excuse.as_ref()))
+    Ok(capacity::judge(figures, report, limits(arguments)))
 }
 
 fn compare_stored(
@@ -189,8 +211,7 @@ fn compare_stored(
     base: &RunResult,
     new: &RunResult,
 ) -> Result<Report, Failure> {
-    let (base, allowed) =
-        compare::paired(upgrade::aligned(base, new), new, &arguments.common.allow)?;
+    let (base, allowed) = compare::paired(base.clone(), new, &arguments.common.allow)?;
     check_sound("BASE", &base)?;
     check_sound("NEW", new)?;
     Ok(Report { allowed, ..done(report::compare(&base, new, &options(arguments)))? })

@@ -15,7 +15,6 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
-use clap::builder::ArgPredicate;
 
 use self::flags::{NeedFlags, TuningFlags};
 use self::kafka::KafkaFlags;
@@ -39,9 +38,6 @@ use crate::studies::survey::BUDGETS;
 
 /// The default of `--budget` with `--need max`.
 pub(super) const SEARCH_BUDGET: &str = "10m";
-/// The default of `--budget` with `--need RATE` or `--only`. The lengths of their runs follow from
-/// it, so another value would start new series in users' histories.
-const NARROW_BUDGET: &str = "3m";
 
 /// Start here: measure what durability and replication cost on this machine, and what limits it
 #[derive(Debug, Args)]
@@ -55,12 +51,9 @@ pub struct SurveyArguments {
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
     /// Time limit for the whole survey, 10s to 2h. With 10m or more, the survey also measures many
-    /// partitions and the steady state. The default is 3m with --need RATE or --only, and 10m with
-    /// --need max
+    /// partitions and the steady state. The default is 10m with --need max
     #[arg(long, value_name = "TIME", default_value = "4m", value_parser = budget)]
     #[arg(default_value_if("need", "max", SEARCH_BUDGET))]
-    #[arg(default_value_if("need", ArgPredicate::IsPresent, NARROW_BUDGET))]
-    #[arg(default_value_if("only", ArgPredicate::IsPresent, NARROW_BUDGET))]
     budget: Duration,
     /// Directory for the HTML report (OUT/survey/TIME) and each workload's result
     /// (OUT/WORKLOAD/TIME)

@@ -112,9 +112,7 @@ pub(super) struct ProducerFile {
     pub(super) limits: Vec<ProducerLimit>,
     pub(super) notes: Vec<String>,
     /// Whether the settings come from an application's log or a framework's file.
-    pub(super) is_of_application: bool,
-    /// Whether earlier releases may have derived other settings from the same files.
-    pub(super) is_reread: bool,
+    is_of_application: bool,
     /// Whether the producers' own file (`--producer-config`, or else `--command-config`) sets at
     /// least one key that the load generator can apply.
     pub(super) has_own_tuning: bool,
@@ -167,7 +165,6 @@ impl ProducerFile {
             limits: Vec::new(),
             notes,
             is_of_application,
-            is_reread: own.is_reread || (login.is_reread && !is_log),
             has_own_tuning,
             is_log,
             plain_keys,

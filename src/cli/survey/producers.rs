@@ -127,8 +127,6 @@ impl ProducerFlags {
         };
 
         let (client, mut file) = self.file(inherited.properties)?;
-        choices.producers.are_of_application = file.is_of_application;
-        choices.producers.are_reread = file.is_reread;
         choices.producers.has_file = client.is_some() || !file.settings.is_empty();
         choices.producers.client = self.client.or(client).unwrap_or_default();
         choices.producers.has_java_defaults = choices.producers.client == Client::Java

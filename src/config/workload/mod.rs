@@ -26,7 +26,6 @@ mod steady;
 mod target;
 mod unknown_keys;
 
-pub(crate) use self::presets::LoadShape;
 pub(crate) use self::unknown_keys::problem as unknown_key;
 
 pub use crate::config::keys::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};

@@ -2,7 +2,7 @@
 
 use super::{Cluster, Preset, Workload};
 use crate::config::cells::Cell;
-use crate::kafka::types::{DurabilityMode, LogLayout, SystemKind};
+use crate::kafka::types::{LogLayout, SystemKind};
 
 /// The number of replicas on one shard from which `fast` uses a journal. With fewer, each log's own
 /// sync covers enough batches that it costs less than writing every batch twice.
@@ -10,40 +10,21 @@ const JOURNAL_REPLICAS_MIN: usize = 16;
 /// The largest batches for which `fast` uses a journal. A larger one is worth a sync of its own.
 const JOURNAL_BATCH_BYTES_MAX: usize = 64 << 10;
 
-/// The settings of a cell on which a preset's choice of the log layout depends.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LoadShape {
-    pub(crate) preset: Preset,
-    pub(crate) durability: DurabilityMode,
-    pub(crate) partitions: u32,
-    pub(crate) shards: usize,
-    pub(crate) record_bytes: usize,
-}
-
 impl Workload {
-    /// Returns whether the preset replaces segments with a journal for `shape`. It never does so if
+    /// Returns whether the preset replaces segments with a journal for `cell`. It never does so if
     /// the workload sets the layout, or a segment preparation, which a journal would ignore.
-    pub(crate) fn preset_chooses_journal(&self, shape: LoadShape) -> bool {
+    fn preset_chooses_journal(&self, cell: &Cell) -> bool {
         let cluster = &self.cluster;
         let is_free = !cluster.is_log_layout_set
             && !cluster.preset_overrides.contains(&"segment_preparation");
-        let replicas = shape.partitions as usize * cluster.replication_factor;
-        shape.preset == Preset::Fast
+        let replicas = cell.partitions as usize * cluster.replication_factor;
+        cell.preset == Preset::Fast
             && is_free
-            && shape.durability.is_synced()
-            && replicas >= JOURNAL_REPLICAS_MIN * cluster.brokers * shape.shards
-            && self.load.batch_bytes.max(shape.record_bytes) <= JOURNAL_BATCH_BYTES_MAX
+            && cell.durability.is_synced()
+            && replicas >= JOURNAL_REPLICAS_MIN * cluster.brokers * cell.cluster.shards
+            && self.load.batch_bytes.max(cell.record_bytes) <= JOURNAL_BATCH_BYTES_MAX
             // A journal must hold two of the largest batches, with their padding.
             && 3 * cluster.message_bytes_max as u64 <= cluster.journal_bytes
-    }
-
-    /// Returns the log layout that the brokers of `cell` are started with. The cell itself keeps the
-    /// configured layout, so that a preset's choice starts no new series in a history.
-    pub(crate) fn log_layout_of(&self, cell: &Cell) -> LogLayout {
-        let Cell { preset, durability, partitions, record_bytes, cluster, .. } = *cell;
-        let shape =
-            LoadShape { preset, durability, partitions, shards: cluster.shards, record_bytes };
-        if self.preset_chooses_journal(shape) { LogLayout::Journal } else { cluster.log_layout }
     }
 
     /// Returns the `[cluster]` settings with the preset of `cell` applied.
@@ -62,6 +43,9 @@ impl Workload {
         }
         let mut cluster = self.cluster.clone();
         let changed = cluster.apply_preset(cell.preset, cell.durability);
+        if self.preset_chooses_journal(cell) {
+            cell.cluster.log_layout = LogLayout::Journal;
+        }
         let variant = &mut cell.cluster;
         for (key, _) in changed.into_iter().filter(|(key, _)| !self.matrix.varies(key)) {
             match key {
@@ -131,10 +115,10 @@ mod tests {
     fn fast_uses_a_journal_only_for_small_synced_batches_on_many_partitions() {
         let journals = |keys: &str| {
             let workload = read(&format!("cluster.preset = 'fast'\n{keys}")).unwrap();
-            assert!(
-                workload.cells().iter().all(|cell| cell.cluster.log_layout == LogLayout::Segments)
-            );
             let blocks = workload.blocks();
+            for block in &blocks {
+                assert!(block.cells.iter().all(|cell| cell.cluster == block.cluster));
+            }
             blocks
                 .iter()
                 .map(|block| block.cluster.log_layout == LogLayout::Journal)

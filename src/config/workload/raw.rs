@@ -265,8 +265,9 @@ fn check_journal_directory(
 ) -> Result<(), ConfigError> {
     let is_set = workload.cluster.journal_directory.is_some();
     let Some(written) = raw.get("journal_directory").filter(|_| is_set) else { return Ok(()) };
-    let has_journal =
-        |cell| workload.log_layout_of(cell) == crate::kafka::types::LogLayout::Journal;
+    let has_journal = |cell: &crate::config::cells::Cell| {
+        cell.cluster.log_layout == crate::kafka::types::LogLayout::Journal
+    };
     let problem = if !workload.cells().iter().any(has_journal) {
         "has no effect without log_layout = \"journal\""
     } else if workload.faults.iter().any(super::Fault::is_page_cache_loss) {

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Instant, SystemTime};
 
 use crate::analysis::results::measured::{self, Measured};
-use crate::analysis::results::method::Procedure;
 use crate::analysis::results::observed::{self, evidence::Evidence};
+use crate::analysis::results::procedure::Procedure;
 use crate::analysis::results::readers::{self, ReadersMeasured};
+use crate::analysis::results::revision;
 use crate::analysis::results::storage::Storage;
 use crate::analysis::results::sweeps::{Saturation, mode, sweeps};
 use crate::analysis::results::{described, group, outages, schema, stalls, time, waits};
@@ -277,6 +278,7 @@ impl Measurements {
         let mut result = schema::RunResult {
             schema_version: schema::SCHEMA_VERSION,
             tool: tool(),
+            revision: revision::Method::Run.current(),
             run_id: origin.run_id.to_owned(),
             started_at: time::rfc3339(started.0),
             wall_time_s: (started.1.elapsed().as_secs_f64() * 1e3).round() / 1e3,

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
-use crate::analysis::results::method::Procedure;
+use crate::analysis::results::procedure::Procedure;
+use crate::analysis::results::revision;
 use crate::analysis::results::schema;
 use crate::config::cells::Block;
 use crate::config::workload::Workload;
@@ -191,6 +192,7 @@ pub(crate) fn run_on(
 
     let mut result = conclude(&measurements, &origin, &environment, &RunFloors::default(), stop);
     result.environment.cluster = cluster;
+    result.revision = revision::Method::Drive.current();
     let found = differences::of_result(&result, external, unbroken.is_some());
     result.differences.extend(found);
     Ok(result)

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::analysis::results::measured::Measured;
-use crate::analysis::results::method::Procedure;
+use crate::analysis::results::procedure::Procedure;
 use crate::analysis::results::schema::RunResult;
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::Workload;

@@ -48,15 +48,11 @@ pub(crate) struct PlannedVerdict {
     record: Record,
     text: String,
     workload: Workload,
-    /// The workload under which a history of results files this verdict: the verdict's load with
-    /// one producer and, on a new topic, a replication chosen without the cluster's defaults. If
-    /// `None`, the verdict is filed under `workload`.
-    usual: Option<Workload>,
+    /// The verdict's workload with one producer, by whose lengths a history matches the verdict.
+    with_one_producer: Option<Workload>,
     overload: Option<Overload>,
-    /// The number of load generator threads that this machine's cores alone would give. A history
-    /// of results files the verdict under that number, whatever the load needed. `None` if the user
-    /// chose the threads.
-    threads_by_cores: Option<u8>,
+    /// Whether the load generator's threads were chosen from the load, and not by the user.
+    has_chosen_threads: bool,
     has_one_thread: bool,
     /// The bytes per second that the load stores, counting one replica of each partition.
     pub(crate) copy_bytes_per_s: f64,
@@ -82,8 +78,8 @@ impl PlannedVerdict {
         let cap_bytes = options.cluster_write_bytes_max();
         let budget =
             Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
-        // Only the load generator runs on this machine, so this plan serves only to identify the
-        // history series.
+        // Only the load generator runs on this machine, so only the plan's threads and default
+        // sizes are used.
         let host = sizing::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
@@ -132,18 +128,18 @@ impl PlannedVerdict {
             record,
             text,
             workload,
-            usual: None,
-            threads_by_cores: work.map(|_| plan.driver_threads),
+            with_one_producer: None,
+            has_chosen_threads: work.is_some(),
             has_one_thread,
             overload,
             copy_bytes_per_s,
         })
     }
 
-    /// Files this verdict, in a history of results, under the workload of `usual`. The two differ
-    /// only in settings that the user did not choose, which must not start a new series.
-    pub(crate) fn continue_series_of(&mut self, usual: PlannedVerdict) {
-        self.usual = Some(usual.workload);
+    /// Makes a history match this verdict by the lengths of `lone`, the same verdict with one
+    /// producer. The lengths follow from the bytes that the chosen number of producers writes.
+    pub(crate) fn match_by_lengths_of(&mut self, lone: PlannedVerdict) {
+        self.with_one_producer = Some(lone.workload);
     }
 
     pub(crate) fn describe_producers(&self) -> Option<String> {
@@ -238,9 +234,9 @@ impl PlannedVerdict {
                 .sum();
             let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
             self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
-            match self.threads_by_cores {
-                Some(threads) => producers::continue_unsized_series(&self.record, threads, result),
-                None => producers::continue_series(&self.record, result),
+            producers::ignore_chosen_count(&self.record, result);
+            if self.has_chosen_threads {
+                result.ignore_setting("threads");
             }
             // With `--share`, this process runs beside the other processes' load, so it must not
             // continue the history series of a run on its own.
@@ -248,16 +244,8 @@ impl PlannedVerdict {
                 let topic = result.topic().map(|topic| format!("{topic}, ")).unwrap_or_default();
                 result.mark_topic(format!("{topic}{share}"));
             }
-            if self
-                .record
-                .cluster
-                .as_ref()
-                .is_some_and(|cluster| cluster.read_partitions().count > 1)
-            {
-                result.mark_share_on_all_partitions();
-            }
-            if let Some(usual) = &self.usual {
-                result.continue_cluster_series_of(&described::workload(usual));
+            if let Some(lone) = &self.with_one_producer {
+                result.match_by_lengths_of(&described::workload(lone));
             }
         }
         let workloads: Vec<_> = result

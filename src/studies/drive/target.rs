@@ -212,17 +212,14 @@ impl<'a> Target<'a> {
     ) -> Result<Prepared, DriveError> {
         let Inspection { brokers, fenced, unreachable, defaults, .. } = self.found;
         let listed = (brokers.len() + fenced.len() + unreachable.len()) as u32;
-        let replicated = |(replicas, min_isr)| Cluster {
+        let (replicas, min_isr) = question.replication.choose(listed, defaults);
+        let mut cluster = Cluster {
             replication_factor: Some(replicas),
             min_isr: Some(min_isr),
             ..self.cluster.clone()
         };
-        let (replicas, min_isr) = question.replication.choose(listed, defaults);
-        let mut cluster = replicated((replicas, min_isr));
-        let usual = replicated(question.replication.choose(listed, &Defaults::default()));
         let obstacle = obstacles::of_new_topic(&cluster, replicas, min_isr);
-        let mut verdict =
-            self.choose_clients(question, length, &mut cluster, &usual, obstacle, false)?;
+        let mut verdict = self.choose_clients(question, length, &mut cluster, obstacle, false)?;
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
         let endpoints: Vec<_> = self.found.brokers.iter().map(|broker| &broker.endpoint).collect();
@@ -273,7 +270,7 @@ impl<'a> Target<'a> {
         let question = &Question { need, ..*question };
         let replicas = topic_admission::replicas(&topic);
         let brokers = self.found.brokers.iter().map(|broker| broker.endpoint.id);
-        let usual = Cluster {
+        let mut cluster = Cluster {
             replication_factor: Some(replicas),
             min_isr: topic_admission::min_isr(&topic).map(|count| count.min(replicas)),
             topic_settings: topic.overrides.clone(),
@@ -281,11 +278,10 @@ impl<'a> Target<'a> {
             lacks_read: topic.permissions.lacks(Operation::Read),
             ..self.cluster.clone()
         };
-        let mut cluster = usual.clone();
         let obstacle = obstacles::of_given_topic(&cluster, &topic);
         let cross_checks = topic_admission::needs_cross_check(&topic, cluster.share_count());
         let mut verdict =
-            self.choose_clients(question, length, &mut cluster, &usual, obstacle, cross_checks)?;
+            self.choose_clients(question, length, &mut cluster, obstacle, cross_checks)?;
 
         // Checking the groups and finding a broker's connection limit can take seconds, during which
         // another producer's record may have arrived.
@@ -467,15 +463,11 @@ impl<'a> Target<'a> {
 
     /// Plans the verdict with as many clients as the brokers accept, and records their numbers in
     /// `cluster`.
-    ///
-    /// A history of results files the verdict as if it had run on `usual`. For a new topic, that is
-    /// `cluster` with a replication chosen without the cluster's defaults.
     fn choose_clients(
         &self,
         question: &Question<'_>,
         length: RunLength,
         cluster: &mut Cluster,
-        usual: &Cluster,
         mut obstacle: Option<Obstacle>,
         cross_checks: bool,
     ) -> Result<PlannedVerdict, DriveError> {
@@ -487,6 +479,10 @@ impl<'a> Target<'a> {
             .quotas(need.setup.producers.client_id.as_deref())
             .map(|all| all.into_iter().map(|(key, quota)| (key, quota.value)).collect());
         let unfitted = plan(cluster, need)?;
+        // The extra bytes that more producers write must not start a new series in a history.
+        let mut lone = need.clone();
+        lone.setup.producers.count = Some(1);
+        let lone = plan(cluster, &lone)?;
         // With `--share`, a process that has missed its start must not open test connections, which
         // would take them from the running processes.
         if !self.is_dry_run {
@@ -503,11 +499,7 @@ impl<'a> Target<'a> {
                 self.fit_clients(cluster, need, &workload, are_threads_given, cross_checks)?;
         }
         let mut verdict = plan(cluster, need)?;
-        // Neither the cluster's default replication nor the extra bytes that more producers write
-        // may start a new history series.
-        let mut lone = need.clone();
-        lone.setup.producers.count = Some(1);
-        verdict.continue_series_of(plan(usual, &lone)?);
+        verdict.match_by_lengths_of(lone);
         if let Some((outcome, reason, advice)) = obstacle {
             verdict.decide(outcome, reason, advice);
         }

@@ -228,10 +228,6 @@ impl Plan {
         (TAIL_BATCHES_MIN * self.linger().as_secs_f64() / f64::from(self.partitions())).ceil()
     }
 
-    pub(crate) fn with_linger(self, linger: Duration) -> Plan {
-        Plan { linger_us: linger.as_micros().try_into().unwrap_or(u32::MAX), ..self }
-    }
-
     /// Returns the plan of an `earlier` survey, so that both surveys run the same loads, but with
     /// this plan's segment size.
     ///

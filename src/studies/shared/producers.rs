@@ -61,22 +61,6 @@ pub(crate) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work 
     work
 }
 
-/// Records in `result` that [`size_threads`] chose the load generator's threads from the load. A
-/// history of results still files it under `by_cores` threads, the number that follows from the
-/// machine's cores alone.
-///
-/// Every such result is marked as a change of method, because its consumers may have moved to other
-/// threads. If the mark depended on the round-trip time, the regression gate would take a slower
-/// cluster for a load that ackmark changed, and would not fail it.
-pub(crate) fn continue_unsized_series(record: &Record, by_cores: u8, result: &mut RunResult) {
-    let Some(need) = &record.need else { return };
-    let mut usual = record.clone();
-    usual.plan.driver_threads = by_cores;
-    let producers = count(&usual, need).unwrap_or(1);
-    result.continue_series_of_unsized_threads(producers.min(by_cores.into()));
-    continue_series(&usual, result);
-}
-
 /// Returns the round-trip times, in seconds, from the producers to the brokers and between the
 /// brokers. An unknown time is 0.
 pub(crate) fn round_trips_s(record: &Record) -> (f64, f64) {
@@ -114,24 +98,14 @@ pub(crate) fn count(record: &Record, need: &Need) -> Option<u32> {
     Some(unnamed.min(QUEUES_MAX / record.partitions().max(1)))
 }
 
-/// Marks `result` with how its producers were configured. In a history of results, a different
-/// number of producers starts a new series only if `--producers` set it.
-pub(crate) fn continue_series(record: &Record, result: &mut RunResult) {
+/// Makes comparisons and histories ignore the number of producers in `result`, unless `--producers`
+/// set it. The chosen number may follow from a measured round-trip time.
+pub(crate) fn ignore_chosen_count(record: &Record, result: &mut RunResult) {
     let Some(need) = &record.need else { return };
-    let producers = &need.setup.producers;
-    if producers.has_file || producers.are_reread {
-        result.mark_producer_file();
-    }
-    if producers.are_of_application || producers.are_reread {
-        result.mark_application_settings();
-    }
-    if producers.has_java_defaults {
-        result.mark_java_defaults();
-    }
-    if (producers.count.is_none() || producers.is_one_per_thread)
+    if need.setup.producers.named_count().is_none()
         && result.workload.load.get("producers").is_some_and(|count| *count != 0)
     {
-        result.continue_series_of_threads(threads(record));
+        result.ignore_setting("producers");
     }
 }
 

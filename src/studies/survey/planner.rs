@@ -119,16 +119,7 @@ impl<'a> Planner<'a> {
     /// Returns the workload of `part`. Its rates are based on a guessed throughput until the
     /// throughput is measured.
     pub(super) fn workload(&self, part: Part, site: &Site) -> Result<Rc<Workload>, SurveyError> {
-        self.workload_under(self.record.plan, part, site)
-    }
-
-    pub(super) fn workload_under(
-        &self,
-        plan: Plan,
-        part: Part,
-        site: &Site,
-    ) -> Result<Rc<Workload>, SurveyError> {
-        let mut record = Record::new(String::new(), self.record.budget_s, plan);
+        let mut record = Record::new(String::new(), self.record.budget_s, self.record.plan);
         record.plan.calibrate(self.guessed_peak);
         record.need = self.record.need.clone();
         record.outage = self.record.outage;

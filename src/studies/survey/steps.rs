@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::planner::{BARE_EVERY, Planner, bare_cells};
 use super::sessions::{Open, Sessions, slowed_after_bytes};
-use crate::analysis::results::described;
+use crate::analysis::results::revision;
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
@@ -28,7 +28,7 @@ use crate::studies::shared::request::{SurveyError, SurveyRun};
 use crate::studies::shared::schedule::Step;
 use crate::studies::shared::sizing::PROBE_AGREEMENT_FACTOR;
 use crate::studies::shared::stored::{Record, Survey};
-use crate::studies::shared::workloads::{LINGER, Part, Site};
+use crate::studies::shared::workloads::Part;
 
 /// The assumed duration of a deletion, as a fraction of the time spent writing, until a deletion
 /// has been timed. Fitted on a virtual disk.
@@ -436,14 +436,6 @@ impl<'a> Steps<'a> {
         self.calibrate();
         self.planner.record.timeline = self.sessions.timeline(self.planner.record.outage());
         self.planner.record.written_bytes = Some(self.written_bytes() as u64);
-        let narrow =
-            Site { free_bytes: self.planner.site.free_bytes, ..self.planner.site_of(Step::Need) };
-        let narrow = self.planner.workloads(Step::Need, &narrow).pop();
-        let warmed = self
-            .sessions
-            .open
-            .get(&Part::PeakCached)
-            .and_then(|cached| self.planner.workload(Part::PeakSynced, &cached.site).ok());
         let mut record = self.planner.record.clone();
         let sessions = &mut self.sessions.open;
         [record.write_back_s, record.keyed_write_back_s] = [Part::PeakCached, Part::KeyedCached]
@@ -460,23 +452,15 @@ impl<'a> Steps<'a> {
                 .advice_write_back_s
                 .extend(write_back_s(part).map(|took_s| (part.name().to_owned(), took_s)));
         }
+        let revision = match record.need {
+            Some(_) => revision::Method::Verdict.current(),
+            None => revision::Method::Survey.current(),
+        };
         let finished = sessions.iter_mut().filter_map(|(part, Open { session, site, .. })| {
             let mut result = session.result()?;
             result.environment.record_other_work(&record.drive.other_work);
-            producers::continue_series(&record, &mut result);
-            if let (Part::Need, Some((_, narrow))) = (part, &narrow) {
-                result.continue_series_of(&described::workload(narrow));
-            }
-            if let (Part::PeakCached, Some(warmed)) = (part, &warmed) {
-                result.continue_warmed_series_of(&described::workload(warmed));
-            }
-            if part.is_loaded()
-                && let Ok(short) =
-                    self.planner.workload_under(record.plan.with_linger(LINGER), *part, site)
-            {
-                result
-                    .continue_linger_series_of(&described::workload(&short), record.plan.linger());
-            }
+            result.revision = revision;
+            producers::ignore_chosen_count(&record, &mut result);
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
             Some((result, (part.name_in(&record), part.toml(&record, site, repeats))))
         });

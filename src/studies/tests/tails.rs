@@ -1,6 +1,6 @@
 use super::verdict::{fill, verdict};
 use super::{assert_says, details_of, survey};
-use crate::analysis::results::method::Procedure;
+use crate::analysis::results::procedure::Procedure;
 use crate::studies::shared::compare::compare;
 use crate::studies::shared::page::pictures;
 use crate::studies::shared::questions::answer;

@@ -6,7 +6,7 @@ use super::drive::probed;
 use super::{assert_says, details_of, printed_summary, survey};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::measured::latency;
-use crate::analysis::results::method::Procedure;
+use crate::analysis::results::procedure::Procedure;
 use crate::analysis::results::schema::{Cell, Counts, Interval, Status};
 use crate::analysis::results::stalls::{Cause, Pauses, Shares, Stall};
 use crate::analysis::results::steady::SteadyWindow;

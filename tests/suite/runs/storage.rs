@@ -61,7 +61,7 @@ fn the_preset_fast_runs_many_partitions_on_a_journal_and_says_so() {
     for (cell, layout) in cells.iter().zip(["segments", "journal"]) {
         let seen = cell.observation("log_layout").expect("brokers report");
         assert_eq!((seen.asked.as_str(), seen.observed.as_deref()), (layout, Some(layout)));
-        assert_eq!(cell.factors.log_layout, "segments", "a history's series continues");
+        assert_eq!(cell.factors.log_layout, layout);
         let settings = &cell.observation("preset").expect("a preset").detail;
         assert_eq!(settings.contains("log_layout=journal"), layout == "journal", "{settings}");
     }

@@ -48,7 +48,6 @@ fn long_outage([rate, wait_ms, detection_ms]: [f64; 3]) -> SingleValues {
             value("controller wait", Unit::Nanoseconds, 1e6 * wait_ms, true),
             value("detection", Unit::Nanoseconds, 1e6 * detection_ms, false),
         ],
-        has_kafka_limits: false,
     }
 }
 
@@ -76,22 +75,4 @@ fn a_single_value_fails_beyond_a_factor_of_two_and_a_time_also_gets_twenty_milli
     let mut wider = base.clone();
     wider.settings.insert("partitions".to_owned(), "48".to_owned());
     assert_eq!([&base, &wider].map(|new| single_values::obstacles(&base, new).len()), [0, 1]);
-}
-
-#[test]
-fn kafkas_limits_excuse_the_copying_rate_and_the_linger_only_against_an_earlier_release() {
-    let run = result(&STEADY);
-    let unchanged = gate::judge(compare(&run, &run, &gate_options()).unwrap(), LIMITS);
-    let limited = |values| SingleValues { has_kafka_limits: true, ..long_outage(values) };
-    let usual = [200_000.0, 1.0, 10.0];
-    for (base, values, expected) in [
-        (long_outage(usual), usual, Decision::Pass),
-        (long_outage(usual), [8_000.0, 28.0, 10.0], Decision::Inconclusive),
-        (long_outage(usual), [8_000.0, 60.0, 10.0], Decision::Regression),
-        (limited(usual), [8_000.0, 1.0, 10.0], Decision::Regression),
-    ] {
-        let mut judgement = unchanged.clone();
-        single_values::judge(&mut judgement, &base, &limited(values));
-        assert_eq!(judgement.decision, expected, "{values:?}");
-    }
 }

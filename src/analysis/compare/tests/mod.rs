@@ -6,7 +6,6 @@ mod replication;
 mod reports;
 mod systems;
 mod twins;
-mod upgrade;
 
 use crate::analysis::compare::blocks::{Block, Counts};
 use crate::analysis::compare::verdict::{Correction, Verdict, verdict};

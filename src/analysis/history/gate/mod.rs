@@ -12,7 +12,6 @@ use crate::analysis::compare::gate::{Decision, Judged, Limits, cost_rise, regres
 use crate::analysis::compare::reason::Reason;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
-use crate::analysis::compare::upgrade::Excuse;
 use crate::analysis::compare::{adapted, outages};
 use crate::analysis::statistics::bootstrap::Estimate;
 use crate::runtime::measure::histogram::Percentile;
@@ -41,7 +40,8 @@ pub(crate) struct Options<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
-    /// The history has no run of this machine, cluster and settings.
+    /// The history has no run of this machine, cluster, revision and settings, or the user replaced
+    /// some of its cells.
     NotCompared,
     /// The user accepted the run, and the metrics that changed start a new baseline.
     Accepted,
@@ -59,7 +59,7 @@ pub(crate) struct Judgement {
     runs: usize,
     pub(super) figures: Vec<Row>,
     notes: Vec<String>,
-    /// What differs, if the history has runs but none that is comparable.
+    /// What differs, if the history has runs but they are not comparable.
     #[serde(skip_serializing_if = "Option::is_none")]
     mismatch: Option<Mismatch>,
     /// A commit in the history that descends from this run's, which keeps the run out of baselines.
@@ -74,7 +74,7 @@ pub(crate) struct Judgement {
 }
 
 impl Judgement {
-    /// Describes what differs, if the history has runs but none that is comparable.
+    /// Describes what differs, if the history has runs but they are not comparable.
     pub(crate) fn warning(&self) -> Option<String> {
         self.mismatch.as_ref().map(Mismatch::description)
     }
@@ -139,10 +139,6 @@ struct Change {
     /// Whether the run was accepted as this metric's new baseline.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     accepted: bool,
-    /// Whether a slowdown in this run is not counted as a regression, because an upgrade of ackmark
-    /// changed the load.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    excused: bool,
     /// The CPU steal of the baseline and of this run, if the rise may explain why the run is slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     steal: Option<Rise>,
@@ -181,10 +177,6 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
             }
             continue;
         };
-        let [before, after] = [latest, cell].map(|cell| cell.method_text());
-        if before != after {
-            notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
-        }
         planned.push((cell, gated(latest_run, latest, options), earlier));
     }
     let count = planned
@@ -204,12 +196,7 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
             });
         }
     }
-    for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
-    {
-        let reason = row.judged.reason.as_ref().map(Reason::to_string);
-        notes.extend(reason.filter(|reason| !notes.contains(reason)));
-    }
-    if let Some(latest) = comparable.last() {
+    if let Some(latest) = comparable.iter().rfind(|earlier| !earlier.awaits_acceptance()) {
         let missing = latest.cells.iter().filter(|cell| matcher.misses(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
@@ -225,14 +212,14 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
     let metrics = |cell: &EntryCell| {
         gated(run, cell, options).into_iter().map(|metric| metric.name).collect()
     };
-    let mismatch = if comparable.is_empty() { Mismatch::of(&matcher, metrics) } else { None };
+    let mismatch = Mismatch::of(&matcher, metrics);
     notes.extend(mismatch.as_ref().map(Mismatch::description));
-    let decision = match (run.accepted, comparable.is_empty()) {
-        (true, _) => Outcome::Accepted,
-        (false, true) => Outcome::NotCompared,
-        (false, false) => {
-            Outcome::Judged(Decision::overall(figures.iter().map(|row| row.judged.decision)))
-        }
+    let decision = match Decision::overall(figures.iter().map(|row| row.judged.decision)) {
+        _ if run.accepted => Outcome::Accepted,
+        // A regression in the cells that still have a baseline matters most.
+        Decision::Regression => Outcome::Judged(Decision::Regression),
+        _ if comparable.is_empty() || mismatch.is_some() => Outcome::NotCompared,
+        overall => Outcome::Judged(overall),
     };
     let needs_acceptance = match decision {
         Outcome::NotCompared => mismatch.as_ref().is_some_and(|mismatch| !mismatch.expected),
@@ -318,7 +305,11 @@ fn row(
         includes_backoff: gated.is_single_time || outages::includes_backoff(&name),
         metrics,
     });
-    let baseline_run = replay(&mut level, &name, earlier);
+    for &(run, cell) in earlier {
+        if let Some(figure) = cell.figure(&name) {
+            level.add(sample(run, cell, figure), run.accepted);
+        }
+    }
     let figure = cell.figure(&name);
     let assessed = figure.and_then(|figure| {
         let sample = sample(run, cell, figure);
@@ -334,23 +325,9 @@ fn row(
         true => outages::limit_with_backoff(limit, base),
         false => outages::limit(&name, Some(base), limit),
     };
-    let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
-    let has_load_changed = excuse.is_some();
-    let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));
-    let (decision, reason) = match excuse {
-        Some(excuse) if excused => {
-            let text = format!("{}, so this run starts a new baseline", excuse.description());
-            (Decision::Inconclusive, Some(Reason::Excused(text)))
-        }
-        Some(excuse) if assessment.decision == Decision::Regression => {
-            (Decision::Regression, Some(excuse.exceeded(base, figure.bigger_is_better)))
-        }
-        _ => {
-            let is_beyond =
-                sample.cost - assessment.level > cost_rise(limit, gated.is_rate).ln_1p();
-            (assessment.decision, reason(&assessment, is_beyond).map(Reason::Note))
-        }
-    };
+    let is_beyond = sample.cost - assessment.level > cost_rise(limit, gated.is_rate).ln_1p();
+    let (decision, reason) =
+        (assessment.decision, reason(&assessment, is_beyond).map(Reason::Note));
     let change = Some(Change {
         unit: figure.unit.clone(),
         is_rate: figure.bigger_is_better,
@@ -360,52 +337,12 @@ fn row(
         noise: assessment.noise,
         steal: assessment.steal,
         detectable: regression(level.detectable(&sample).exp_m1(), gated.is_rate),
-        accepted: excused || (run.accepted && (has_load_changed || level.is_change(&sample))),
-        excused,
+        accepted: run.accepted && level.is_change(&sample),
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },
         change,
     }
-}
-
-/// Feeds the `earlier` runs of the metric `name` into its regression gate `level`. Returns the
-/// latest run that sent the same load as the baseline. Returns `None` if that run failed, because a
-/// later change of the load must not hide a regression that preceded it.
-///
-/// If an upgrade of ackmark changed the load, the first run with the new load normally starts a new
-/// baseline. If that run is slower than the change can explain, the old baseline stays, and the
-/// next run is judged against it with the same allowance. A run from a release that did not record
-/// its sent load starts a new baseline however slow it is, since later runs relied on that.
-fn replay<'a>(
-    level: &mut MetricGate<'a>,
-    name: &str,
-    earlier: &Earlier<'a>,
-) -> Option<(&'a Entry, &'a EntryCell)> {
-    let (mut baseline_run, mut has_failed) = (None, false);
-    for &(run, cell) in earlier {
-        let Some(figure) = cell.figure(name) else { continue };
-        let sample = sample(run, cell, figure);
-        let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
-        let is_covered = |excuse: &Excuse| {
-            level.assess(&sample).is_some_and(|assessment| covers(excuse, figure, &assessment))
-        };
-        match excuse {
-            Some(_) if run.accepted || !run.records_sent_load() => level.accept(sample),
-            Some(excuse) if !has_failed && is_covered(&excuse) => level.accept(sample),
-            Some(_) if !has_failed => {
-                level.add(sample, false);
-                continue;
-            }
-            _ => level.add(sample, run.accepted),
-        }
-        (baseline_run, has_failed) = (Some((run, cell)), level.is_failing());
-    }
-    baseline_run.filter(|_| !has_failed)
-}
-
-fn covers(excuse: &Excuse, figure: &Figure, assessment: &Assessment<'_>) -> bool {
-    excuse.covers(value(figure, assessment.level), figure.value, figure.bigger_is_better)
 }
 
 /// Converts a cost (a signed logarithm) back to a value in the unit of `figure`.

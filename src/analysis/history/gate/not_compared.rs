@@ -20,6 +20,9 @@ pub(super) fn text(mismatch: &Mismatch, detail: Detail, is_disturbed: bool) -> S
         text.push_str(&format!("  {} more; --details lists them.\n", count - shown));
     }
     text.push_str(match (mismatch.expected, is_disturbed) {
+        (true, _) if mismatch.has_new_revision => {
+            "The first recorded run of a new revision starts a new baseline.\n"
+        }
         (true, _) => "A new machine or an upgrade of ackmark explains the difference.\n",
         (false, true) => "The job fails, and this run starts no baseline.\n",
         (false, false) => {
@@ -27,6 +30,9 @@ pub(super) fn text(mismatch: &Mismatch, detail: Detail, is_disturbed: bool) -> S
              new baseline with --accept.\n"
         }
     });
+    if mismatch.has_new_revision {
+        return text;
+    }
     let kinds: Vec<&str> = mismatch.allow.iter().map(|kind| kind.name()).collect();
     text + &match kinds[..] {
         [] => "No --allow can judge this run, because its cells have other names. To compare two \

@@ -49,7 +49,6 @@ impl Judgement {
             text.extend(self.lines(Decision::Pass));
             text.extend(self.noisy_metrics());
             text.extend(self.disturbed_metrics());
-            text.extend(self.doubted(Doubt::ChangedLoad).map(Row::line));
             text.extend(self.lines(Decision::NotJudged));
         }
         text + &match self.decision {
@@ -69,6 +68,9 @@ impl Judgement {
         match self.decision {
             Outcome::NotCompared if self.mismatch.is_none() => {
                 format!("Result: NOT COMPARED. This is the first run in {history}.\n")
+            }
+            Outcome::NotCompared if self.runs > 0 => {
+                format!("Result: NOT COMPARED. Some cells have other settings than in {history}.\n")
             }
             Outcome::NotCompared => {
                 format!("Result: NOT COMPARED. No run in {history} is comparable with this one.\n")
@@ -155,7 +157,6 @@ impl Row {
         let doubt = match (self.judged.decision, &self.change) {
             (Decision::Pass | Decision::Regression, _) => return None,
             (Decision::NotJudged, _) | (_, None) => Doubt::NotJudged,
-            (_, Some(change)) if change.excused => Doubt::ChangedLoad,
             (_, Some(change)) if change.steal.is_some() => Doubt::StolenCpu,
             _ => Doubt::Noise,
         };

@@ -122,7 +122,6 @@ fn the_control_characters_of_a_stored_line_are_escaped() {
         let mut run = Entry { commit: text.to_owned(), ..entry(0, 100.0) };
         run.workload_settings.insert(text.to_owned(), text.to_owned());
         run.cells[0].name = text.to_owned();
-        run.cells[0].method = Some(text.into());
         run
     };
     append(folder.path(), &with_texts(text)).unwrap();

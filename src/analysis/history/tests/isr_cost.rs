@@ -119,16 +119,7 @@ fn only_the_unaffected_series_continue_across_an_adaptation() {
 }
 
 /// Adds a long outage to an ordinary run. The times are in milliseconds.
-fn with_long_outage(index: usize, load: &str, values: [f64; 3]) -> Entry {
-    with_limits(index, load, values, false)
-}
-
-fn with_limits(
-    index: usize,
-    load: &str,
-    [rate, wait, writes]: [f64; 3],
-    has_kafka_limits: bool,
-) -> Entry {
+fn with_long_outage(index: usize, load: &str, [rate, wait, writes]: [f64; 3]) -> Entry {
     let value = |name: &str, unit, value, is_judged| SingleValue {
         name: name.to_owned(),
         unit,
@@ -144,7 +135,6 @@ fn with_limits(
             value("controller wait when followers rejoin", Unit::Nanoseconds, 1e6 * wait, true),
             value("writes to other partitions", Unit::Nanoseconds, 1e6 * writes, false),
         ],
-        has_kafka_limits,
     });
     run
 }
@@ -157,28 +147,13 @@ fn a_long_outage_fails_only_by_its_judged_values_and_may_be_left_out() {
         (&long, with_long_outage(10, "50", [1e5, 5.0, 5_000.0]), Pass),
         (&long, with_long_outage(10, "50", [2e4, 1.0, 50.0]), Regression),
         (&long, with_long_outage(10, "50", [1e5, 60.0, 50.0]), Regression),
-        (&long, with_long_outage(10, "20", usual), Inconclusive),
         (&long, outages(10, 100.0, &[]), Pass),
         (&history(), with_long_outage(10, "50", usual), Pass),
     ] {
         assert_eq!(judged(history, &run).decision, Outcome::Judged(expected), "{:?}", run);
     }
-}
-
-#[test]
-fn kafkas_limits_continue_the_series_and_start_a_new_baseline_once() {
-    let mut runs: Vec<Entry> =
-        (0..10).map(|index| with_long_outage(index, "50", [2e5, 1.0, 50.0])).collect();
-    let limited = |index, rate, wait| with_limits(index, "50", [rate, wait, 50.0], true);
-    let decision = |runs: &[Entry], run| judged(runs, &run).decision;
-    assert_eq!(decision(&runs, limited(10, 8e3, 28.0)), Outcome::Judged(Inconclusive));
-    assert_eq!(decision(&runs, limited(10, 8e3, 200.0)), Outcome::Judged(Regression));
-
-    runs.extend((10..20).map(|index| limited(index, 8e3, 28.0)));
-    assert_eq!(decision(&runs, limited(20, 8e3, 28.0)), Outcome::Judged(Pass));
-    assert_eq!(decision(&runs, limited(20, 2e3, 28.0)), Outcome::Judged(Regression));
-    let trends = series_of(&runs);
-    assert_eq!(trends.iter().filter(|trend| trend.figure == "copying rate").count(), 1);
+    let at_other_rate = judged(&long, &with_long_outage(10, "20", usual));
+    assert!(at_other_rate.decision == Outcome::NotCompared && at_other_rate.has_lost_baseline());
 }
 
 #[test]

@@ -14,9 +14,9 @@ mod page;
 mod parts;
 mod properties;
 mod reruns;
+mod revisions;
 mod steal;
 mod trends;
-mod upgrade;
 
 use std::path::Path;
 
@@ -24,6 +24,7 @@ use crate::analysis::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION}
 use crate::analysis::history::file::{HistoryError, HistoryFile};
 use crate::analysis::history::series::{Joining, Series};
 use crate::analysis::history::trend;
+use crate::analysis::results::revision::{Method, Revision};
 
 /// Builds the entry of a run with one cell, whose acknowledgement p50 is `p50_us` microseconds.
 fn entry(index: usize, p50_us: f64) -> Entry {
@@ -48,7 +49,7 @@ fn entry(index: usize, p50_us: f64) -> Entry {
         cells: vec![EntryCell {
             name: "acks=all \"fsync\"".to_owned(),
             settings: "0000000000000002".to_owned(),
-            method: None,
+            marks: None,
             figures: vec![
                 figure("acknowledged p50", p50),
                 figure("acknowledged p99", 4.0 * p50),
@@ -62,6 +63,7 @@ fn entry(index: usize, p50_us: f64) -> Entry {
                 },
             ],
         }],
+        revision: Some(Method::Run.current()),
         ..Entry::default()
     }
 }
@@ -85,7 +87,8 @@ fn append(folder: &Path, run: &Entry) -> Result<bool, HistoryError> {
 fn a_change_of_method_is_no_regression_and_a_later_regression_is_found() {
     let run = |index: usize| {
         let mut run = entry(index, [100.0, 200.0, 300.0][index / 10] + (index % 3) as f64);
-        run.cells[0].method = (index >= 10).then(|| "segments, fallocate".into());
+        run.revision =
+            Some(Revision { method: Method::Run, number: if index < 10 { 7 } else { 8 } });
         run
     };
     let series = series_of(&(0..30).map(run).collect::<Vec<_>>());
@@ -93,8 +96,5 @@ fn a_change_of_method_is_no_regression_and_a_later_regression_is_found() {
     assert_eq!(series[0].steps.iter().map(|step| step.at).collect::<Vec<_>>(), [20]);
     assert_eq!(series[0].method_changes.iter().map(|change| change.at).collect::<Vec<_>>(), [10]);
     let text = super::text::render("nightly", &series);
-    assert!(
-        text.contains("change of method (segments, zero-fill -> segments, fallocate)"),
-        "{text}"
-    );
+    assert!(text.contains("change of method (run revision 7 -> run revision 8)"), "{text}");
 }

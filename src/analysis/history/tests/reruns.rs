@@ -9,6 +9,7 @@ use crate::analysis::history::entry::Entry;
 use crate::analysis::history::gate::Outcome;
 use crate::analysis::history::matching::preceding_commits;
 use crate::analysis::history::text;
+use crate::analysis::results::revision::Revision;
 
 fn p50_us(index: usize, is_slow: bool) -> f64 {
     (index % 3) as f64 + if is_slow { 200.0 } else { 100.0 }
@@ -45,7 +46,7 @@ fn reruns_neither_end_a_regression_nor_show_as_an_improvement() {
 #[test]
 fn a_step_across_reruns_names_the_commits_on_either_side_of_them() {
     let mut runs = bisected(12, true);
-    runs[13].cells[0].method = Some("an older method".into());
+    runs[13].revision = runs[13].revision.map(|revision| Revision { number: 1, ..revision });
     let text = text::render("nightly", &series_of(&runs));
     assert!(text.contains("1 change in") && text.contains("between c11 and c17 on"), "{text}");
 }

@@ -15,6 +15,7 @@ fn result() -> RunResult {
             commit: "0123456789ab".to_owned(),
             build: "release".to_owned(),
         },
+        revision: crate::analysis::results::revision::Method::Run.current(),
         run_id: "00000000-0000-4000-8000-000000000000".to_owned(),
         started_at: "2026-11-30T08:31:08Z".to_owned(),
         wall_time_s: 1.0,

@@ -21,14 +21,17 @@ use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status, StatusReason};
 use super::warnings::{ACHIEVED_FRACTION_MIN, CellWarning};
-use crate::analysis::results::client_marks::{
-    CONSUMER_LAG, HELD_BACK, REUSED_BODIES, SOCKET_BUFFERS,
-};
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
-use crate::kafka::types::SystemKind;
 
 pub(crate) const NOTHING_DELIVERED: &str = "invalid: no record was delivered";
+
+/// The observation of a cell whose producers limit the unacknowledged records of each partition.
+pub(crate) const RECORD_WINDOW: &str = "record_window";
+/// The observation of a cell whose producers reused compressed batch bodies.
+const REUSED_BODIES: &str = "compressed_bodies";
+/// The observation of a cell whose producers waited for a consumer.
+const HELD_BACK: &str = "held_back";
 
 /// The settings whose check a brief stall can upset in a short repeat. Each has the fraction of the
 /// repeats that must miss the requested value before reports flag the measurement as not run as
@@ -301,13 +304,9 @@ fn observations(
     };
     let reuses = evidence.iter().any(|facts| facts.load.producer.reuse.batches > 0);
     let reuse = reuses.then(|| (REUSED_BODIES, "reused".to_owned()));
-    let held_back = evidence.iter().filter_map(|facts| facts.load.producer.was_held_back).max();
-    let lag = held_back.map(|_| (CONSUMER_LAG, "within the retention".to_owned()));
-    let held_back = (held_back == Some(true)).then(|| (HELD_BACK, "producers".to_owned()));
-    let is_own_kafka =
-        evidence.iter().any(|facts| facts.system == SystemKind::Kafka && facts.placement.is_some());
-    let buffers = (is_own_kafka && workload.cluster.kernel_sized_buffers().next().is_some())
-        .then(|| (SOCKET_BUFFERS, "sized by the kernel".to_owned()));
-    let conditions = [reuse, lag, held_back, buffers].into_iter().flatten();
+    let was_held_back =
+        evidence.iter().any(|facts| facts.load.producer.was_held_back == Some(true));
+    let held_back = was_held_back.then(|| (HELD_BACK, "producers".to_owned()));
+    let conditions = reuse.into_iter().chain(held_back);
     table::asked(workload, &cell.factors).into_iter().chain(conditions).filter_map(worst).collect()
 }

@@ -1,17 +1,14 @@
 //! The table that says, for each factor (a setting that a workload can vary), how ackmark verifies
 //! that the requested value was in effect, or why it cannot.
 
-use super::{Context, Observation, Verdict, cluster, distance, load};
-use crate::analysis::results::client_marks::{
-    CONSUMER_LAG, HELD_BACK, OMB_PRODUCERS, RECORD_WINDOW, REUSED_BODIES, SOCKET_BUFFERS,
+use super::{
+    Context, HELD_BACK, Observation, RECORD_WINDOW, REUSED_BODIES, Verdict, cluster, distance, load,
 };
 use crate::analysis::results::schema::Factors;
 use crate::config::keys;
 use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
 use crate::config::units::show_duration;
-use crate::config::workload::{
-    Client, Codec, LingerScope, Load, LoadShape, PRESET, Preset, Workload,
-};
+use crate::config::workload::{Client, Codec, LingerScope, Load, PRESET, Preset, Workload};
 use crate::kafka::types::{DurabilityMode, FetchMode, FetchPipeline, LogLayout, Replication};
 
 #[derive(Clone, Copy)]
@@ -115,16 +112,9 @@ pub(super) const RULES: &[Rule] = &[
     ),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
     Rule(REUSED_BODIES, Source::Measured(load::reused_bodies), Needs::Nothing),
-    Rule(CONSUMER_LAG, Source::Reason("a rule of the run's own producer"), Needs::Nothing),
     Rule(
         HELD_BACK,
         Source::Reason("they waited for a consumer that was about to fall behind the retention"),
-        Needs::Nothing,
-    ),
-    Rule(OMB_PRODUCERS, Source::Reason("a rule of the run's own producer"), Needs::Nothing),
-    Rule(
-        SOCKET_BUFFERS,
-        Source::Reason("except those that the brokers' properties give a size"),
         Needs::Nothing,
     ),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),
@@ -153,9 +143,6 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
     let of_factors = keys::factors().map(|factor| match factor.key {
         "rate" => (factor.key, rate.clone()),
         PRESET => (PRESET, factors.preset.clone().unwrap_or_default()),
-        "log_layout" if has_chosen_journal(workload, factors) => {
-            (factor.key, LogLayout::Journal.name().to_owned())
-        }
         key => (key, (factor.value)(factors)),
     });
     let cluster = &workload.cluster;
@@ -186,7 +173,6 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         .chain((compression != Codec::None).then(|| ("compression", compression.name().to_owned())))
         .chain((producers > 0).then(|| ("client", client.name().to_owned())))
         .chain(counts_records.then(|| (RECORD_WINDOW, LIBRDKAFKA_UNANSWERED_MAX.to_string())))
-        .chain(workload.load.is_from_omb.then(|| (OMB_PRODUCERS, "independent".to_owned())))
         .chain(distant)
         .chain(fetch_depth(workload, factors).map(|depth| ("fetch_depth", depth.to_string())))
         .collect()
@@ -198,16 +184,6 @@ fn preset_and_mode(workload: &Workload, factors: &Factors) -> Option<(Preset, Du
     let mode =
         workload.matrix.durabilities.iter().find(|mode| mode.name() == factors.durability)?;
     Some((preset.map_or(Preset::Default, |named| named.1), *mode))
-}
-
-/// Returns whether the cell's preset chose a journal.
-fn has_chosen_journal(workload: &Workload, factors: &Factors) -> bool {
-    let Factors { partitions, record_bytes, .. } = *factors;
-    let known = preset_and_mode(workload, factors).zip(factors.shards);
-    known.is_some_and(|((preset, durability), shards)| {
-        let shape = LoadShape { preset, durability, partitions, shards, record_bytes };
-        workload.preset_chooses_journal(shape)
-    })
 }
 
 /// Returns the cell's `fetch_depth`, if its leaders are configured to stream to their followers.
@@ -242,7 +218,7 @@ fn preset_settings(context: &Context<'_>) -> Option<String> {
     let Context { workload, cell, .. } = *context;
     let (preset, mode) = preset_and_mode(workload, &cell.factors)?;
     let mut changed = workload.cluster.clone().apply_preset(preset, mode);
-    if has_chosen_journal(workload, &cell.factors) {
+    if cell.factors.preset_chose_layout {
         changed.retain(|(key, _)| *key != "segment_preparation");
         changed.push(("log_layout", LogLayout::Journal.name()));
     }

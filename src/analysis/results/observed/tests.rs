@@ -8,7 +8,7 @@ use crate::analysis::results::measured::{self, tests::repeat};
 use crate::analysis::results::storage::Storage;
 use crate::analysis::results::traffic::Flow;
 use crate::config::keys;
-use crate::config::workload::fetching::BUFFER_PROPERTIES;
+use crate::kafka::types::SystemKind;
 use crate::runtime::measure::delay::{Holds, Setting};
 use crate::runtime::measure::evidence::{
     ConsumerEvidence, LoadEvidence, ProducerEvidence, Reuse, ThreadEvidence,
@@ -181,24 +181,6 @@ fn every_factor_has_an_observation_or_a_stated_reason() {
         }
     }
     assert_eq!(RULES.iter().map(|rule| rule.0).collect::<BTreeSet<_>>().len(), RULES.len());
-}
-
-#[test]
-fn only_a_kafka_that_the_run_started_is_marked_for_its_socket_buffers() {
-    let is_marked = |tables: &str, system, is_started: bool| {
-        let cell = observed(tables, |_, evidence| {
-            evidence.system = system;
-            evidence.placement.take_if(|_| !is_started);
-        });
-        cell.observation(SOCKET_BUFFERS).is_some()
-    };
-    assert!(is_marked("", SystemKind::Kafka, true));
-    assert!(!is_marked("", SystemKind::Kafka, false) && !is_marked("", SystemKind::Ackmark, true));
-    let sizes = BUFFER_PROPERTIES.map(|key| format!("{key}=65536"));
-    let given =
-        |count: usize| format!("[cluster]\nkafka_properties = '{}'", sizes[..count].join(","));
-    assert!(is_marked(&given(2), SystemKind::Kafka, true));
-    assert!(!is_marked(&given(3), SystemKind::Kafka, true));
 }
 
 #[test]

@@ -33,6 +33,7 @@ use super::isr::Isr;
 use super::observed::Observation;
 use super::periods::Period;
 use super::readers::Readers;
+use super::revision::Revision;
 use super::steady::SteadyState;
 use super::storage::Storage;
 use super::sweeps::Sweep;
@@ -64,6 +65,10 @@ pub struct RunResult {
     pub schema_version: u32,
     /// The program that wrote the result.
     pub tool: Tool,
+    /// The method that measured the result, and its revision. A file of releases up to 27354fc8 has
+    /// none, and gets one when it is loaded.
+    #[cfg_attr(test, schemars(with = "Option<Revision>"))]
+    pub revision: Revision,
     /// A random UUID that identifies the run.
     pub run_id: String,
     /// The time at which the run started, in UTC to the second (RFC 3339).

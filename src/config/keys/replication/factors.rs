@@ -11,6 +11,7 @@ use super::preset::{PRESET, Preset};
 use crate::config::keys::factor::{Factor, Level, Said, setting};
 use crate::config::keys::rebalance::varied;
 use crate::config::keys::units::{show_duration, show_size};
+use crate::kafka::types::LogLayout;
 
 /// The settings that identify a cell, whether or not the workload varies them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -103,10 +104,13 @@ pub struct Factors {
     /// The preset's keys that the workload set itself, separated by commas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preset_overrides: Option<String>,
-    /// The layout that was configured, `segments` or `journal`; absent for `segments`. The cell's
-    /// `storage` has the layout that was used.
+    /// The layout that the brokers were started with, `segments` or `journal`; absent for
+    /// `segments`. The `page-cache` modes and Kafka ignore a journal, as the cell's `storage` shows.
     #[serde(default = "unvaried::log_layout", skip_serializing_if = "unvaried::is_log_layout")]
     pub log_layout: String,
+    /// Whether the cell's preset chose `log_layout`; absent if it did not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub preset_chose_layout: bool,
     /// The emulated round-trip time between zones, as a duration such as `2ms`; absent for `0s`.
     #[serde(default = "unvaried::zone_rtt", skip_serializing_if = "unvaried::is_zone_rtt")]
     pub zone_rtt: String,
@@ -216,16 +220,29 @@ impl Factors {
             preset: has_preset.then(|| cell.preset.name().to_owned()),
             preset_overrides: (has_preset && !overrides.is_empty()).then(|| overrides.join(",")),
             log_layout: cell.cluster.log_layout.name().to_owned(),
+            preset_chose_layout: has_preset
+                && !cluster.is_log_layout_set
+                && cell.cluster.log_layout == LogLayout::Journal,
             zone_rtt: show_duration(cell.cluster.zone_rtt),
             part: None,
         }
+    }
+
+    /// Returns these factors with the layout that the workload configured, if the preset replaced
+    /// it. That choice belongs to the brokers under test, and so does not identify a cell.
+    pub(crate) fn with_configured_layout(&self) -> Factors {
+        let mut factors = self.clone();
+        if std::mem::take(&mut factors.preset_chose_layout) {
+            factors.log_layout = unvaried::log_layout();
+        }
+        factors
     }
 
     /// Returns these factors with the settings that the cell's preset chose, such as
     /// `fetch_pipeline`, reset to their defaults. A preset's choices depend on the durability mode
     /// and on whether ackmark or Kafka runs.
     pub(crate) fn without_preset_choices(&self) -> Factors {
-        let mut factors = self.clone();
+        let mut factors = self.with_configured_layout();
         if self.preset.is_none() {
             return factors;
         }

@@ -155,8 +155,6 @@ keys! {
     besides {
         /// The sample records read from `payload_file`, or generated for `payload_pool`.
         samples: Option<Arc<Samples>> = None;
-        /// Whether the load was translated from a workload of the OpenMessaging Benchmark.
-        is_from_omb: bool = false;
         /// A deliberate delay of each acknowledgement, as a fraction of its latency, to show that
         /// the regression gate notices it. Only `--inject-slowdown` sets it, and the result then
         /// carries a warning.

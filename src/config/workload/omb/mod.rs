@@ -92,7 +92,6 @@ impl Remainder {
         let sets_min_isr = |set: &Override| ["min_isr", "cluster.min_isr"].contains(&&*set.key);
         workload.cluster.inherits_min_isr =
             self.inherits_min_isr && !overrides.iter().any(sets_min_isr);
-        workload.load.is_from_omb = true;
         workload.notes.extend(self.notes.into_iter().map(Note::Setting));
         let groups = workload.load.partition_groups;
         if let Some(topics) = self.grouped_topics.filter(|topics| *topics != groups) {

@@ -1,5 +1,5 @@
 //! Warns of brokers that are pinned to another NUMA node than their disk. The placement does not
-//! consider the disks, because a changed placement would put a step into every history.
+//! consider the disks.
 
 use super::topology::Core;
 use crate::runtime::measure::environment::DiskIdentity;

@@ -59,8 +59,6 @@ table! {
         kafka_version: Fact<String>,
         /// The topic or the topic settings that the user gave.
         topic: Fact<String>,
-        /// Whether a configuration file described the producers.
-        has_producer_file: Fact<bool>,
         /// Substitute values for workload keys. Comparisons and histories match the result with
         /// others by these values, instead of by those that it ran with.
         series_settings: Fact<BTreeMap<String, Value>>,

@@ -122,7 +122,7 @@ impl LongOutage {
             }
             None => {}
         }
-        SingleValues { name, settings, values, has_kafka_limits: self.fetching.is_some() }
+        SingleValues { name, settings, values }
     }
 
     /// Returns each value's name and text.

@@ -404,8 +404,6 @@ fn only_the_user_s_flags_and_a_lack_of_room_start_a_new_series() {
     };
     let usual = LongChoices { adjustable: Adjustable::Rate, ..load(20, System::Ackmark) };
     let earlier = LongOutage { fetching: None, ..with_load(usual) };
-    let is_marked = |long: &LongOutage| long.single_values(&cluster).has_kafka_limits;
-    assert_eq!([&earlier, &with_load(usual)].map(is_marked), [false, true]);
     assert_eq!(series(&with_load(usual)), series(&earlier));
 
     let lowered = |cause| series(&with_load(usual.lower_rates(cause).next().unwrap()));

@@ -17,7 +17,7 @@ use self::schedule::Work;
 use self::short_outages::ShortRunner;
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::results::schema::RunResult;
-use crate::analysis::results::time;
+use crate::analysis::results::{revision, time};
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::topology::Topology;
 use crate::kafka::types::DurabilityMode;
@@ -197,6 +197,7 @@ fn run_on(
         .and_then(|()| found.measure_long(job, &division, machine, interrupt, say));
     let Found { modes, mut results, incidents, mut notes, .. } = found;
     for result in &mut results {
+        result.revision = revision::Method::IsrCost.current();
         result.environment.record_other_work(&other_work);
     }
     // The signal that interrupted the run may have killed its nodes too, which is then no error.

@@ -4,8 +4,8 @@
 use super::MARGIN;
 use super::queues::Run;
 use super::wait::windows_were_full;
-use crate::analysis::results::client_marks::RECORD_WINDOW;
 use crate::analysis::results::culprit::culprit;
+use crate::analysis::results::observed::RECORD_WINDOW;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::kafka::types::SystemKind;
 use crate::studies::shared::producers::round_trips_s;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::model::World;
 use super::{Answer, Case};
 use crate::analysis::report::document;
+use crate::analysis::results::revision;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::findings::Findings;
@@ -200,7 +201,7 @@ fn without_counters_a_run_of_the_advice_is_judged_by_the_time_of_its_write_back(
 }
 
 #[test]
-fn segments_shrink_only_if_the_run_would_not_fit_and_that_starts_no_new_series() {
+fn segments_shrink_only_if_the_run_would_not_fit() {
     let result = |free_bytes, flags| {
         let world = World { bytes_per_s: 500e6, free_bytes, ..World::default() };
         let answer = case(world, Kafka, "page-cache", 50.0, None).with(flags).run().unwrap();
@@ -209,9 +210,8 @@ fn segments_shrink_only_if_the_run_would_not_fit_and_that_starts_no_new_series()
     let [wide, small] = [80e9, 20e9].map(|free_bytes| result(free_bytes, "--budget 3m"));
     assert_eq!(wide.workload.cluster["segment_bytes"], 1 << 30);
     assert!(small.workload.cluster["segment_bytes"].as_u64().unwrap() < 1 << 30);
-    // The history series keeps the segment size that release e33e8d28 chose for this much space.
-    assert_eq!(wide.series_setting("segment_bytes").unwrap(), 256 << 20);
-    assert_eq!(result(80e9, "--set segment_bytes=512MiB").series_setting("segment_bytes"), None);
+    assert_eq!(wide.series_setting("segment_bytes"), None);
+    assert_eq!(wide.revision, revision::Method::Verdict.current());
 }
 
 #[test]
@@ -381,13 +381,11 @@ fn faster_syncs_are_advised_only_where_a_lone_sync_is_slow() {
 }
 
 #[test]
-fn a_paced_run_at_full_speed_counts_all_its_records_and_keeps_its_series() {
+fn a_paced_run_at_full_speed_counts_all_its_records() {
     let survey = Case::new(World::default(), None).run().unwrap().survey;
     let cell = &survey.cells(Part::PeakCached)[0];
     assert_eq!((cell.factors.rate_per_s.is_some(), cell.warmup_s()), (true, Some(0.0)));
-    let [cached, synced] =
-        [Part::PeakCached, Part::PeakSynced].map(|part| survey.result(part).unwrap());
-    assert_eq!(cached.series_setting("warmup"), synced.workload.load.get("warmup"));
+    assert!(survey.results.iter().all(|it| it.revision == revision::Method::Survey.current()));
 }
 
 #[test]

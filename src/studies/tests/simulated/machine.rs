@@ -15,7 +15,7 @@ use serde_json::json;
 use super::model::{Cluster, DriveState, Load, Piece, SPREAD, UNLIMITED, World};
 use super::observers::Trace;
 use crate::analysis::results::measured::{self, Measured};
-use crate::analysis::results::method::Procedure;
+use crate::analysis::results::procedure::Procedure;
 use crate::analysis::results::schema::{self, RunResult, Status};
 use crate::analysis::results::{described, folder};
 use crate::config::cells::Cell;
