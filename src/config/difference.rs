@@ -80,6 +80,11 @@ impl Differences {
         self.waivers.contains(name)
     }
 
+    /// Removes the differences called `name`, because the run turns out to do what was asked.
+    pub(crate) fn withdraw(&mut self, name: &str) {
+        self.found.retain(|found| found.name != name);
+    }
+
     /// Adds the differences and the waivers of `other`.
     pub(crate) fn merge(&mut self, other: &Differences) {
         self.extend(other.found.iter().cloned());

@@ -623,6 +623,7 @@ pub fn small_cell(topic: &str, acks: Acks) -> CellSpec {
         late_limit: None,
         backs_off: false,
         fetch_connections: 1,
+        subscriber_connections: 1,
         may_reuse_bodies: false,
         preparation_max: Duration::ZERO,
         start_at: None,

@@ -13,7 +13,7 @@ use clap::Args;
 
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
-use crate::config::workload::{Preset, Workload};
+use crate::config::workload::{Preset, SECURITY_PROTOCOL, Workload};
 use crate::harness::live::Live;
 use crate::harness::runner::subject;
 use crate::load::client::access::Access;
@@ -339,9 +339,12 @@ impl DriveCommand<'_> {
         let arguments = self.arguments;
         let mut workload = arguments.overrides.read(file)?.0.for_running_cluster();
         workload.differences.waive(&arguments.waive.names);
-        workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
         topic::check_workload(&self.conduct.choice, &workload).map_err(Failure::unusable)?;
         let (servers, access) = arguments.access.resolve().map_err(Failure::unusable)?;
+        if access.tls.is_some() {
+            workload.differences.withdraw(SECURITY_PROTOCOL);
+        }
+        workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
         check_resolvable(&servers)?;
         self.prepare_out(&workload.name)?;
         subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;

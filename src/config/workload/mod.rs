@@ -26,6 +26,7 @@ mod steady;
 mod target;
 mod unknown_keys;
 
+pub(crate) use self::omb::SECURITY_PROTOCOL;
 pub(crate) use self::unknown_keys::problem as unknown_key;
 
 pub use crate::config::keys::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};

@@ -122,6 +122,8 @@ pub struct CellSpec {
     /// The number of consumer connections to each broker. Each consumer thread opens at least one,
     /// and at most one per partition.
     pub fetch_connections: usize,
+    /// The number of connections that each further subscription opens to each broker.
+    pub subscriber_connections: usize,
     /// Whether the producers of `load.producers` may send the same compressed records again in
     /// later batches, to save CPU time.
     pub may_reuse_bodies: bool,

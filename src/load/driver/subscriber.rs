@@ -86,7 +86,8 @@ pub(crate) fn subscribe(
         state: if has_backlog { State::WarmingUp } else { State::Tailing },
         metadata: None,
         view: None,
-        fetchers: Fetchers::new(&spec.topic, spec.request_timeout),
+        fetchers: Fetchers::new(&spec.topic, spec.request_timeout)
+            .with_connections(spec.subscriber_connections),
         positions: (0..spec.partitions as usize).map(start).collect(),
         inbox: shared.tap.inboxes().get(number),
         labels: (0..spec.partitions).map(|_| Labels::default()).collect(),

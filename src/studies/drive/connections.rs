@@ -24,8 +24,8 @@ const MONITORING_CONNECTIONS: u32 = 4;
 /// The connections with which a share (`--share`) cross-checks an existing topic: one for its reports
 /// and one for its reads.
 const CROSS_CHECK_CONNECTIONS: u32 = 2;
-/// The connections of each additional subscription: one for fetching and one for metadata.
-const PER_SUBSCRIPTION: u32 = 2;
+/// The connections that each additional subscription has for metadata.
+const METADATA_PER_SUBSCRIPTION: u32 = 1;
 /// The metadata connections of each thread: one for its producers and one for its consumers.
 const METADATA_PER_THREAD: u32 = 2;
 /// A broker's free connections divided by this number are left to other clients. The value is a
@@ -96,6 +96,8 @@ pub(crate) struct Clients {
     /// The connections that each producer opens to a broker (`load.connections`).
     pub(crate) per_producer: u32,
     pub(crate) further_subscriptions: u32,
+    /// The connections on which each further subscription fetches (`load.consumers`).
+    pub(crate) per_subscription: u32,
     /// Whether this process is a share (`--share`) that cross-checks an existing topic.
     pub(crate) cross_checks: bool,
 }
@@ -110,7 +112,7 @@ impl Clients {
                 0 => load.threads as u32,
                 count => count,
             },
-            consumers,
+            consumers: consumers.max(load.consumers as u32),
             threads: load.threads as u32,
             per_producer: workload
                 .cells()
@@ -119,6 +121,7 @@ impl Clients {
                 .max()
                 .unwrap_or(1),
             further_subscriptions: (load.subscriptions.saturating_sub(1) + draining) as u32,
+            per_subscription: load.consumers as u32,
             cross_checks: false,
         }
     }
@@ -127,7 +130,7 @@ impl Clients {
     pub(crate) fn connections(self) -> u32 {
         let threads = self.threads.min(self.producers);
         let fetching = self.consumers.next_multiple_of(threads)
-            + self.further_subscriptions * PER_SUBSCRIPTION;
+            + self.further_subscriptions * (self.per_subscription + METADATA_PER_SUBSCRIPTION);
         self.producers * self.per_producer
             + fetching
             + threads * METADATA_PER_THREAD
@@ -259,6 +262,7 @@ mod tests {
             threads: 1,
             per_producer: 1,
             further_subscriptions: 0,
+            per_subscription: 1,
             cross_checks: false,
         };
         let within = |answered, least| {
@@ -297,6 +301,7 @@ mod tests {
                 threads: 1,
                 per_producer: 1,
                 further_subscriptions: 0,
+                per_subscription: 1,
                 cross_checks,
             };
             let fitted = wanted.within(limit(20), 1).unwrap();

@@ -10,7 +10,7 @@ use crate::config::workload::unknown_key;
 
 /// The keys that `--set` may not change, because a survey's sizing or wording depends on them or
 /// they have no effect in a survey.
-const RESERVED: [&str; 25] = [
+const RESERVED: [&str; 26] = [
     "producers",
     "compression",
     "payload_file",
@@ -33,6 +33,7 @@ const RESERVED: [&str; 25] = [
     "duration_max",
     "repeats",
     "saturation_probe",
+    "consumers",
     "backlog_bytes",
     "backlog_subscriptions",
     "backlog_pace",

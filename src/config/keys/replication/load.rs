@@ -20,6 +20,8 @@ const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The upper bound of an otherwise unbounded count: TOML's largest integer.
 const UNBOUNDED: u64 = i64::MAX as u64;
+/// The upper bound of `load.consumers`.
+pub(crate) const CONSUMERS_MAX: u64 = 1_024;
 
 keys! {
     /// The load that the load generator puts on the cluster.
@@ -107,6 +109,9 @@ keys! {
         /// The number of independent consumers, each of which reads every record. A workload with
         /// faults always gets at least one.
         subscriptions: usize = key(1, count(0..=1024));
+        /// The number of connections to each leader among which a subscription divides that
+        /// leader's partitions, as so many consumers would.
+        consumers: usize = key(1, count(1..=CONSUMERS_MAX));
         /// The size of a backlog that builds up and is then read from disk with a cold page cache;
         /// 0 for none.
         backlog_bytes: u64 = key(0, bytes(0..=1 << 50));

@@ -25,6 +25,12 @@ const BATCH_BYTES_MIN: u64 = 128;
 const MIN_ISR: &str = "min.insync.replicas";
 const REQUEST_TIMEOUT: &str = "request.timeout.ms";
 const RETENTION: &str = "retention.bytes";
+/// The name of the difference of a driver file that asks for TLS. Only a caller that connects with
+/// TLS may withdraw it.
+pub(crate) const SECURITY_PROTOCOL: &str = "security.protocol";
+/// The values of `security.protocol` without encryption. A login alone cannot change the result,
+/// because it precedes the load.
+const UNENCRYPTED: [&str; 3] = ["", "PLAINTEXT", "SASL_PLAINTEXT"];
 
 /// The topic properties that cannot change a run without faults, each with the only value for which
 /// that holds, if it depends on the value.
@@ -39,6 +45,14 @@ const HARMLESS_TOPIC_KEYS: [(&str, Option<&str>); 7] = [
 ];
 /// The consumer properties that change when or where records are fetched, with their defaults.
 const FETCH_KEYS: [(&str, &str); 2] = [("client.rack", ""), ("fetch.min.bytes", "1")];
+/// The consumer properties that limit how much is fetched at once, each with the smallest size in
+/// bytes that does not hold ackmark's consumers back: their own two limits, and Kafka's default
+/// socket buffer.
+const FETCH_SIZES: [(&str, u64); 3] = [
+    ("fetch.max.bytes", 32 << 20),
+    ("max.partition.fetch.bytes", 1 << 20),
+    ("receive.buffer.bytes", 64 << 10),
+];
 
 pub(super) struct Driver {
     pub(super) replication_factor: u64,
@@ -101,7 +115,11 @@ impl Driver {
         driver.read_limits(&producer)?;
         driver.sort_unapplied(&producer);
         driver.ignored.extend(file.properties(&[CONSUMER])?.keys_except(&[]));
-        driver.read_consumer(&file.properties(&[COMMON, CONSUMER])?);
+        let consumer = file.properties(&[COMMON, CONSUMER])?;
+        driver.read_consumer(&consumer);
+        driver.read_encryption([&producer, &consumer]);
+        let differs = |key: &String| driver.differences.iter().any(|found| found.name() == key);
+        driver.ignored.retain(|key| !differs(key));
         driver.ignored.sort();
         driver.ignored.dedup();
         Ok(driver)
@@ -184,7 +202,8 @@ impl Driver {
             let effect = match Client::Java.key(&name) {
                 Some(key) if key.role == Role::Applied => continue,
                 Some(key)
-                    if key.role == Role::Unmodelled && !value.eq_ignore_ascii_case(key.default) =>
+                    if matches!(key.role, Role::Unmodelled | Role::Timeout)
+                        && !value.eq_ignore_ascii_case(key.default) =>
                 {
                     match name.as_str() {
                         "client.id" => Effect::None,
@@ -199,7 +218,10 @@ impl Driver {
             };
             match effect {
                 Effect::Difference { instead, .. } => self.leave_out(&name, instead, ""),
-                Effect::None | Effect::Note(_) | Effect::Limit(_) => self.ignored.push(name),
+                Effect::Limit(_) => {
+                    self.leave_out(&name, "no record fails for waiting that long", "");
+                }
+                Effect::None | Effect::Note(_) => self.ignored.push(name),
             }
         }
     }
@@ -207,9 +229,27 @@ impl Driver {
     fn read_consumer(&mut self, consumer: &Yaml<'_>) {
         for (key, default) in FETCH_KEYS {
             if consumer.text(key).is_some_and(|value| value != default) {
-                self.ignored.retain(|name| name != key);
                 self.leave_out(key, "the consumers fetch each record at once from its leader", "");
             }
+        }
+        for (key, bytes_min) in FETCH_SIZES {
+            // A socket buffer of -1 leaves the size to the kernel.
+            let is_enough = |value: &str| {
+                value == "-1" || value.parse::<u64>().is_ok_and(|bytes| bytes >= bytes_min)
+            };
+            if !consumer.text(key).is_none_or(is_enough) {
+                let remedy = format!("set it to at least {bytes_min}");
+                self.leave_out(key, "the consumers may fetch more at once", &remedy);
+            }
+        }
+    }
+
+    fn read_encryption(&mut self, clients: [&Yaml<'_>; 2]) {
+        let mut protocols = clients.into_iter().filter_map(|client| client.text(SECURITY_PROTOCOL));
+        if protocols.any(|value| !UNENCRYPTED.iter().any(|plain| value.eq_ignore_ascii_case(plain)))
+        {
+            let remedy = "use `ackmark drive` with --tls, or with a --command-config that has TLS";
+            self.leave_out(SECURITY_PROTOCOL, "the connections are not encrypted", remedy);
         }
     }
 

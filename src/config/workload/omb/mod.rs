@@ -9,12 +9,14 @@ mod yaml;
 use std::path::Path;
 
 use self::driver::Driver;
+pub(crate) use self::driver::SECURITY_PROTOCOL;
 use self::yaml::Yaml;
 use super::overrides::Override;
 use super::producers::{QUEUES_MAX, read_samples};
 use super::{Cluster, Codec, Note, PRODUCERS_MAX, Samples, Workload};
 use crate::config::difference::Difference;
 use crate::config::files::expand_home;
+use crate::config::keys::replication::load::CONSUMERS_MAX;
 use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
 use crate::config::read::{ConfigError, text_of};
 use crate::config::units::{self, Scalar};
@@ -128,11 +130,11 @@ fn translated(
     let yaml = &Yaml::read(file, text)?;
     let [cluster, load, matrix] = Default::default();
     let mut out = Translation { yaml, cluster, load, matrix, remainder: Remainder::default() };
-    out.topics()?;
+    let topics = out.topics()?;
     let record_bytes = out.records()?;
     out.payloads(record_bytes, driver.compression)?;
     let bytes_per_s = out.rate(record_bytes, driver)?;
-    let backlog_minutes = out.consumers(bytes_per_s)?;
+    let backlog_minutes = out.consumers(topics, bytes_per_s)?;
     out.times(backlog_minutes)?;
     out.driver(driver, record_bytes);
     for key in yaml.keys_except(&KEYS) {
@@ -144,6 +146,13 @@ fn translated(
         "name = \"{name}\"\n\n[cluster]\n{cluster}\n\n[load]\n{load}\n\n[matrix]\n{matrix}\n"
     );
     Ok((text, out.remainder))
+}
+
+/// The topics of an OMB workload.
+#[derive(Clone, Copy)]
+struct Topics {
+    count: u64,
+    partitions_each: u64,
 }
 
 /// The TOML lines of each table, and the remainder, that have been translated so far.
@@ -172,10 +181,11 @@ impl Translation<'_> {
 
     /// Translates the topics into groups of partitions of one topic. As in OMB, each producer is a
     /// client of its own, and writes only to the partitions of one topic.
-    fn topics(&mut self) -> Result<(), ConfigError> {
+    fn topics(&mut self) -> Result<Topics, ConfigError> {
         let most = PARTITIONS_MAX + IDLE_PARTITIONS_MAX;
         let topics = self.yaml.whole("topics", None, 1..=most)?;
-        let asked = topics * self.yaml.whole("partitionsPerTopic", None, 1..=most / topics)?;
+        let partitions_each = self.yaml.whole("partitionsPerTopic", None, 1..=most / topics)?;
+        let asked = topics * partitions_each;
         let partitions = asked.min(PARTITIONS_MAX);
         if asked > partitions {
             let idle = asked - partitions;
@@ -202,7 +212,7 @@ impl Translation<'_> {
             self.load.push(format!("partition_groups = {topics}"));
             self.remainder.grouped_topics = u32::try_from(topics).ok();
         }
-        Ok(())
+        Ok(Topics { count: topics, partitions_each })
     }
 
     /// Translates the keys for records, and returns the size of a value in bytes.
@@ -279,14 +289,20 @@ impl Translation<'_> {
 
     /// Translates the keys for consumers, and returns the minutes allowed for building and draining
     /// a backlog.
-    fn consumers(&mut self, bytes_per_s: u64) -> Result<u64, ConfigError> {
+    fn consumers(&mut self, topics: Topics, bytes_per_s: u64) -> Result<u64, ConfigError> {
         const BACKLOG: &str = "consumerBacklogSizeGB";
         let yaml = self.yaml;
         let subscriptions = yaml.whole("subscriptionsPerTopic", Some(1), 0..=SUBSCRIPTIONS_MAX)?;
         let consumers = yaml.whole("consumerPerSubscription", Some(1), 0..=INT_MAX)?;
         let subscriptions = subscriptions * consumers.min(1);
-        if consumers > 1 {
-            self.note("consumerPerSubscription", "one consumer reads all partitions");
+        // Each topic has consumers of its own, of which those without a partition fetch nothing.
+        let fetching = topics.count * consumers.min(topics.partitions_each);
+        if subscriptions > 0 && fetching > 1 {
+            self.load.push(format!("consumers = {}", fetching.min(CONSUMERS_MAX)));
+            if fetching > CONSUMERS_MAX {
+                let what = format!("only {CONSUMERS_MAX} of the {fetching} consumers would run");
+                self.differ("consumerPerSubscription", &what, "");
+            }
         }
         let backlog_bytes = yaml.whole(BACKLOG, Some(0), 0..=1 << 20)? << 30;
         if backlog_bytes == 0 {
@@ -499,6 +515,13 @@ mod tests {
             "topicConfig: flush.messages=100",
             "consumerConfig: fetch.min.bytes=100000",
             "commonConfig: client.rack=a",
+            "commonConfig: security.protocol=SASL_SSL",
+            "consumerConfig: security.protocol=ssl",
+            "producerConfig: delivery.timeout.ms=500",
+            "producerConfig: max.block.ms=0",
+            "consumerConfig: max.partition.fetch.bytes=4096",
+            "commonConfig: fetch.max.bytes=4096",
+            "consumerConfig: receive.buffer.bytes=4096",
         ];
         assert_eq!(changing.into_iter().find(|blocks| !differs(*blocks)), None);
         let harmless = [
@@ -506,8 +529,33 @@ mod tests {
             "producerConfig: |\n  client.id=a\n  retries=0\n  send.buffer.bytes=-1",
             "topicConfig: |\n  retention.ms=600000\n  retention.bytes=-1\n  compression.type=producer",
             "consumerConfig: |\n  max.partition.fetch.bytes=10485760\n  fetch.min.bytes=1",
+            "commonConfig: |\n  security.protocol=PLAINTEXT\n  delivery.timeout.ms=1200000",
+            "commonConfig: |\n  security.protocol=SASL_PLAINTEXT\n  receive.buffer.bytes=-1",
+            "consumerConfig: |\n  fetch.max.bytes=52428800\n  fetch.max.wait.ms=50",
         ];
         assert_eq!(harmless.into_iter().find(|blocks| differs(*blocks)), None);
+    }
+
+    #[test]
+    fn connecting_with_tls_settles_only_the_security_protocol() {
+        let is_admitted = |blocks| {
+            let mut differences = with_driver("", blocks, &[]).unwrap().differences;
+            differences.withdraw(SECURITY_PROTOCOL);
+            differences.admit().is_ok()
+        };
+        assert!(is_admitted("commonConfig: security.protocol=SSL"));
+        assert!(!is_admitted("commonConfig: |\n  security.protocol=SSL\n  client.rack=a"));
+    }
+
+    #[test]
+    fn every_consumer_that_has_a_partition_fetches() {
+        let consumers = |count: u32| {
+            let workload =
+                with_driver(&format!("consumerPerSubscription: {count}"), "", &[]).unwrap();
+            assert!(workload.differences.is_empty());
+            workload.load.consumers
+        };
+        assert_eq!([1, 2, 100].map(consumers), [2, 4, 6]);
     }
 
     #[test]

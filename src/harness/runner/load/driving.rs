@@ -71,7 +71,7 @@ impl BlockRun<'_, '_> {
             spec.other_brokers = external.broker_addresses();
             spec.brokers = spec.other_brokers.len().max(1);
             spec.assignment = external.assignment().to_vec();
-            spec.fetch_connections = external.load.fetch_connections;
+            spec.fetch_connections = spec.fetch_connections.max(external.load.fetch_connections);
             spec.backs_off = true;
             spec.may_reuse_bodies = true;
             spec.key_seed = external.load.key_seed;

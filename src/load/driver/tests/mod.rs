@@ -92,6 +92,7 @@ fn spec() -> CellSpec {
         late_limit: None,
         backs_off: false,
         fetch_connections: 1,
+        subscriber_connections: 1,
         may_reuse_bodies: false,
         preparation_max: Duration::ZERO,
         start_at: None,
