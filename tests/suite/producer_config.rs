@@ -55,6 +55,10 @@ fn a_file_that_is_ambiguous_or_has_unread_settings_is_refused_with_the_way_on() 
         ("acks=all\nkafka.linger.ms=9", "write it as linger.ms"),
         ("[producer]\nacks=all\n[metrics_producer]\nacks=1", "pass --acks"),
         ("linger.ms=\"9\"", "quotes"),
+        (
+            "perf-test --producer-props \\\n bootstrap.servers=a:1 \\\n acks=1",
+            "names acks in a form",
+        ),
     ] {
         let (status, _, said) = run_with(text, DRY_RUN);
         assert!(status == 2 && said.contains(way_on), "{text}: {said}");

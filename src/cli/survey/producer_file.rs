@@ -122,6 +122,8 @@ pub(super) struct ProducerFile {
     /// The keys inherited from a `--command-config` file in Kafka's own properties format. The
     /// rules for a framework's file, such as its placeholder syntax, do not apply to them.
     plain_keys: BTreeSet<String>,
+    /// The keys that a file names in a form that is not read, each with its place.
+    unread: BTreeMap<&'static str, String>,
     /// The keys whose values a flag has given.
     overridden_keys: BTreeSet<String>,
     /// Whether the file has keys that look like a producer's, but that its framework (such as
@@ -140,6 +142,9 @@ impl ProducerFile {
         let has_own_tuning = own.settings.iter().any(|(name, setting)| {
             !setting.is_default() && keys::find(name).is_some_and(|key| key.role == Role::Applied)
         });
+        let mut unread = login.unread;
+        unread.retain(|key, _| !is_log && own.settings.get(*key).is_none_or(Setting::is_default));
+        unread.extend(own.unread);
         let mut settings = if is_log { BTreeMap::new() } else { login.settings };
         let is_login_plain = login.application.is_none();
         let mut plain_keys: BTreeSet<_> =
@@ -168,6 +173,7 @@ impl ProducerFile {
             has_own_tuning,
             is_log,
             plain_keys,
+            unread,
             overridden_keys: BTreeSet::new(),
             has_foreign_keys: !ignored.is_empty(),
             refusal,
@@ -228,6 +234,7 @@ impl ProducerFile {
         }
         self.limit_batch(&mut producers.batch_bytes);
         self.report_unapplied_keys(producers, *has_partitioner);
+        self.report_unread();
         if self.has_foreign_keys {
             self.notes.push(format!("If your code configures the producers too, {SEE_LOG}."));
         }
@@ -324,6 +331,18 @@ impl ProducerFile {
             };
             self.report_unapplied(&name, &reason);
         }
+    }
+
+    /// Reports the keys that a file names in a form that is not read, unless a flag has given their
+    /// values.
+    fn report_unread(&mut self) {
+        let open = self.unread.iter().filter(|(key, _)| !self.overridden_keys.contains(**key));
+        self.differences.extend(open.map(|(key, place)| {
+            let cause = format!("{place}: names {key} in a form that ackmark does not read");
+            let remedy =
+                format!("move it to a line of its own in a properties file{}", or_flag(key));
+            Difference::new(*key, cause, remedy)
+        }));
     }
 
     /// Reports the setting `name`, which may be meant as the producers' `key`, unless a flag has
@@ -641,6 +660,21 @@ pub(super) mod tests {
         assert!(refusal.to_string().contains(line), "{refusal}");
         let flags = ProducerChoices { acks: Some("all"), ..ProducerChoices::default() };
         assert_eq!(waivable(&read(two, flags).1), "");
+    }
+
+    #[test]
+    fn a_setting_that_was_not_read_is_refused_unless_a_flag_or_the_producers_file_gives_it() {
+        let open = |login: &str, own: &str, acks| {
+            let [login, own] = [login, own].map(|text| ClientFile::parse("f", text, None).unwrap());
+            let mut file = ProducerFile::new(login, own);
+            file.complete(&mut ProducerChoices { acks, ..ProducerChoices::default() });
+            waivable(&file)
+        };
+        let script = "perf-test --producer-props acks=1 linger.ms=9";
+        assert_eq!(open("", script, None), "acks,linger.ms");
+        assert_eq!(open("", script, Some("1")), "linger.ms");
+        assert_eq!(open(script, "linger.ms=2", None), "acks");
+        assert_eq!(open("", "acks=all\nkafka.transactional.id=a", None), "transactional.id");
     }
 
     #[test]

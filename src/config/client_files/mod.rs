@@ -5,7 +5,8 @@
 //! plain client files, and the keys that those three modules leave unused: it strips the
 //! frameworks' prefixes, and decides which of several values for one key applies. `properties`
 //! parses Java properties, including a broker's `server.properties`. `library` tells whose file it
-//! is, `sections` handles INI files, and `unread` refuses the forms that no module reads.
+//! is, `sections` handles INI files, and `unread` and `mentions` find the settings in forms that no
+//! module reads.
 
 mod application;
 mod binder;
@@ -14,6 +15,7 @@ mod known_keys;
 mod library;
 mod log;
 mod logged_block;
+mod mentions;
 mod placeholders;
 mod profiles;
 mod properties;
@@ -77,6 +79,8 @@ pub(crate) struct ClientFile {
     pub(crate) refusal: Option<String>,
     /// A note for each setting that was left out because the file's own producer ignores it too.
     pub(crate) notes: Vec<String>,
+    /// The producer keys that the file names in a form that is not read, each with its place.
+    pub(crate) unread: BTreeMap<&'static str, String>,
     /// Whether the file is one that Java reads as properties, which decides its encoding.
     pub(crate) is_java_properties: bool,
 }
@@ -160,7 +164,9 @@ impl ClientFile {
         if is_java_properties {
             (all, notes) = effective(entries(file, text)?);
         }
+        let mentioned = mentions::find(&all);
         let mut read = ClientFile::of_entries(file, client, all);
+        read.unread = mentions::not_read(mentioned, &read.settings);
         read.refusal = conflict.filter(|_| read.client.is_none());
         read.notes.extend(notes);
         Ok(ClientFile { is_java_properties, ..read })

@@ -40,6 +40,7 @@ pub(crate) struct Properties {
     /// The fields of [`ClientFile`] with these names, which concern only the producers.
     refusal: Option<String>,
     notes: Vec<String>,
+    unread: BTreeMap<&'static str, String>,
     is_log: bool,
 }
 
@@ -49,7 +50,7 @@ impl Properties {
     /// unchanged in any other.
     pub(crate) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
-        let ClientFile { client, mut settings, application, refusal, notes, .. } = read;
+        let ClientFile { client, mut settings, application, refusal, notes, unread, .. } = read;
         let doubts: BTreeMap<_, _> = settings
             .iter()
             .filter_map(|(key, setting)| {
@@ -66,6 +67,7 @@ impl Properties {
             application,
             refusal,
             notes,
+            unread,
             is_log,
         };
         let providers = Providers::take(&mut properties);
@@ -91,6 +93,7 @@ impl Properties {
             application: self.application.take(),
             refusal: self.refusal.take(),
             notes: std::mem::take(&mut self.notes),
+            unread: std::mem::take(&mut self.unread),
             ..ClientFile::default()
         }
     }

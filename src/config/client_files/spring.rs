@@ -7,7 +7,7 @@ use super::application::{
     Application, Entries, Layers, Producer, SEE_LOG, below, find, is_same_key,
 };
 use super::placeholders::{Environment, Placeholders};
-use super::{ClientFile, binder, dotted, is_known, profiles};
+use super::{ClientFile, binder, dotted, is_known, mentions, profiles};
 use crate::config::workload::Client;
 
 /// The fields of `spring.kafka.producer` that affect the load, each with the Kafka key that it
@@ -70,6 +70,7 @@ pub(super) fn read(
     all.retain(|(key, setting)| {
         is_about_kafka(key) || is_known(key) || !placeholders.taken.contains(&*setting.origin)
     });
+    let mentioned = mentions::find(&all);
     let mut in_files =
         all.iter().filter(|(_, setting)| !setting.origin.starts_with(profiles::ENVIRONMENT));
     let has_spring_keys = in_files.any(|(key, _)| is_about_kafka(key));
@@ -77,12 +78,14 @@ pub(super) fn read(
         // The application builds its producer itself, from Kafka's own keys.
         all.retain(|(key, _)| !is_about_kafka(key));
         let read = ClientFile::of_entries(file, Some(Client::Java), all);
-        return Ok(ClientFile { application: Some(application), ..read });
+        let unread = mentions::not_read(mentioned, &read.settings);
+        return Ok(ClientFile { application: Some(application), unread, ..read });
     }
     binder::rename_brokers(&mut all);
     let mut layers = Layers::new(&all);
     let producers = producers(file, &mut layers, &mut application);
-    Ok(layers.finish(file, &producers, application))
+    let read = layers.finish(file, &producers, application);
+    Ok(ClientFile { unread: mentions::not_read(mentioned, &read.settings), ..read })
 }
 
 fn producers(file: &str, layers: &mut Layers<'_>, application: &mut Application) -> Vec<Producer> {

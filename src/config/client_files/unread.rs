@@ -22,10 +22,12 @@ const COMMON_KEYS: [&str; 7] = [
     "send.buffer.bytes",
     "socket.send.buffer.bytes",
 ];
-const PRODUCER_WORDS: [&str; 3] = ["kafka", "outgoing", "producer"];
+/// The keys that are not applied, but with which any value changes the requests.
+const DECISIVE_KEYS: [&str; 2] = ["partitioner.class", "transactional.id"];
+pub(super) const PRODUCER_WORDS: [&str; 3] = ["kafka", "outgoing", "producer"];
 /// The words in a prefix that show that a key is not the producer's. Debezium has a second producer
 /// for its schema history, and many applications have one for a dead-letter queue.
-const OTHER_WORDS: [&str; 8] =
+pub(super) const OTHER_WORDS: [&str; 8] =
     ["admin", "consumer", "dead.letter", "deadletter", "dlq", "history", "incoming", "listener"];
 /// The maximum length of a client's key in bytes, which bounds the search in a very long key.
 const NAME_BYTES_MAX: usize = 64;
@@ -51,7 +53,7 @@ pub(super) fn refusal(settings: &BTreeMap<String, Setting>) -> Option<String> {
     found(tunes_producer).or_else(|| found(connects_producer).filter(|_| roles.is_empty()))
 }
 
-/// Returns the applied producer key that the unread `key` stands for, if the application probably
+/// Returns the producer key that the unread `key` stands for, if the application probably
 /// passes it to its producer.
 pub(crate) fn tuned_key(key: &str) -> Option<&'static str> {
     meant(key, tunes_producer).filter(|_| is_unread(key))
@@ -100,7 +102,7 @@ fn embedded(setting: &Setting, name: &str) -> String {
 
 /// Returns the name of a client's key that `written` ends in, in any spelling, and that `counts`
 /// accepts together with the prefix before it.
-fn meant(written: &str, counts: fn(&str, &Key) -> bool) -> Option<&'static str> {
+pub(super) fn meant(written: &str, counts: fn(&str, &Key) -> bool) -> Option<&'static str> {
     let words = dotted(written);
     let starts = words.match_indices('.').map(|(dot, _)| dot + 1);
     let starts =
@@ -125,19 +127,26 @@ fn in_block(setting: &Setting, counts: fn(&str, &Key) -> bool) -> Option<&'stati
     names.into_iter().find_map(|key| meant(key, counts))
 }
 
-fn tunes_producer(prefix: &str, key: &Key) -> bool {
-    let has_any = |words: &[&str]| words.iter().any(|word| prefix.contains(word));
-    key.role == Role::Applied
-        && !has_any(&OTHER_WORDS)
+pub(super) fn has_any(text: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| text.contains(word))
+}
+
+/// Returns whether `key` decides what a producer sends.
+pub(super) fn is_tuning(key: &Key) -> bool {
+    key.role == Role::Applied || DECISIVE_KEYS.contains(&key.names[0])
+}
+
+pub(super) fn tunes_producer(prefix: &str, key: &Key) -> bool {
+    is_tuning(key)
+        && !has_any(prefix, &OTHER_WORDS)
         && (!COMMON_KEYS.contains(&key.names[0])
-            || (has_any(&PRODUCER_WORDS) && !has_any(&["topic"])))
+            || (has_any(prefix, &PRODUCER_WORDS) && !prefix.contains("topic")))
 }
 
 fn connects_producer(prefix: &str, key: &Key) -> bool {
-    let has_any = |words: &[&str]| words.iter().any(|word| prefix.contains(word));
     is_of_client(prefix, key)
-        && !has_any(&OTHER_WORDS)
-        && (key.names[0] == "bootstrap.servers" || has_any(&PRODUCER_WORDS))
+        && !has_any(prefix, &OTHER_WORDS)
+        && (key.names[0] == "bootstrap.servers" || has_any(prefix, &PRODUCER_WORDS))
 }
 
 /// Returns whether `key` is unlikely to be another program's, unlike `debug` and `client.id`.
