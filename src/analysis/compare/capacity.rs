@@ -53,9 +53,9 @@ pub(crate) fn judge(
     });
     let figures =
         vec![Judged { cell: new.name.clone(), figure: row.name.clone(), limit, decision, reason }];
-    let cells = vec![CellReport { name: new.name.clone(), rows: vec![row] }];
+    let cells = vec![CellReport { name: new.name.clone(), rows: vec![row], floors: None }];
     let report = Report { cells, only_in_base: Vec::new(), only_in_new: Vec::new(), ..report };
-    Judgement { decision, limits, figures, report }
+    Judgement { decision, limits, figures, floors: None, report }
 }
 
 fn decide(base: &CapacityFigure, new: &CapacityFigure, limit: f64) -> (Verdict, Decision) {

@@ -8,11 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::schema::{CellWarning, RunResult, Status};
 
-use super::outages;
+use super::comparable::Kind;
+use super::floors::{Compared, FloorChange};
 use super::reason::Reason;
 use super::report::Report;
 use super::row::{Metric, Row};
 use super::verdict::Verdict;
+use super::{outages, percent};
 
 /// The relative error of the rate that one saturation search finds. The value is an assumption, not
 /// a measurement.
@@ -30,6 +32,12 @@ pub struct Limits {
 impl Limits {
     pub(crate) fn of(&self, metric: Metric) -> f64 {
         if metric.is_tail() { self.max_tail_regression } else { self.max_regression }
+    }
+
+    /// Lowers `same_within`, the largest change that counts as no change, to the smaller limit. A
+    /// regression beyond a limit could otherwise never fail.
+    pub(crate) fn cap(&self, same_within: f64) -> f64 {
+        same_within.min(self.max_regression).min(self.max_tail_regression)
     }
 }
 
@@ -114,6 +122,9 @@ pub struct Judgement {
     /// One decision for each row of the report, followed by one for each cell that only the
     /// baseline has.
     pub figures: Vec<Judged>,
+    /// What the floors say about the cause of a regression.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) floors: Option<FloorChange>,
     /// The comparison on which the decisions rest.
     pub report: Report,
 }
@@ -125,7 +136,25 @@ pub fn judge(report: Report, limits: Limits) -> Judgement {
     let missing = report.only_in_base.iter().map(|cell| Judged::missing(cell, &limits));
     let figures: Vec<Judged> = judged.chain(missing).collect();
     let decision = Decision::overall(figures.iter().map(|figure| figure.decision));
-    Judgement { decision, limits, figures, report }
+    let floors = floor_change(&report, &figures);
+    Judgement { decision, limits, figures, floors, report }
+}
+
+/// Compares the floors, unless the workloads differ. `figures` begins with the decisions on the rows
+/// of `report`.
+fn floor_change(report: &Report, figures: &[Judged]) -> Option<FloorChange> {
+    if report.allowed.iter().any(|obstacle| obstacle.kind == Kind::Workload) {
+        return None;
+    }
+    let rows = report.cells.iter().flat_map(|cell| cell.rows.iter().map(move |row| (cell, row)));
+    let (mut metrics, mut has_steal) = (Vec::new(), false);
+    for ((cell, row), judged) in rows.zip(figures) {
+        let failure = row.estimate.filter(|_| judged.decision == Decision::Regression);
+        has_steal |= failure.is_some() && row.doubt().is_some();
+        let failed_by = failure.map(|estimate| estimate.log.exp());
+        metrics.push(Compared { cell: &cell.name, floors: cell.floors, failed_by });
+    }
+    FloorChange::of(&metrics, has_steal)
 }
 
 fn judge_row(cell: &str, row: &Row, limits: &Limits, paired: bool) -> Judged {
@@ -160,8 +189,8 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
     }
     let needed = estimate.blocks_needed(row.blocks.0.min(row.blocks.1), allowed);
     let reason = format!(
-        "too noisy to exclude a regression of up to {:.0} %; try about {needed} {}",
-        100.0 * regression(high.exp_m1(), row.bigger_is_better),
+        "too noisy to exclude a regression of up to {} %; try about {needed} {}",
+        percent::regression(regression(high.exp_m1(), row.bigger_is_better), limit),
         if paired { "rounds" } else { "repeats on each side" }
     );
     (Decision::Inconclusive, Some(Reason::Note(reason)))

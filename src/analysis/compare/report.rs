@@ -7,6 +7,7 @@ use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat, whole_run};
 use super::comparable::{Obstacle, are_twins};
+use super::floors::{BaselineFloor, Floor, FloorPair};
 use super::outages;
 use super::reason::Reason;
 use super::row::{CellBlocks, Pair, RateSource, Row, rows};
@@ -104,6 +105,10 @@ pub struct CellReport {
     pub name: String,
     /// One row for each metric of the cell.
     pub rows: Vec<Row>,
+    /// The floors of both sides. Interleaved rounds have none, since a slower machine slows both
+    /// sides.
+    #[serde(skip)]
+    pub(crate) floors: Option<FloorPair>,
 }
 
 /// Compares `new` with `base`, with their repeats as the blocks.
@@ -111,10 +116,10 @@ pub struct CellReport {
 /// # Errors
 /// [`BlockError`]
 pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<Report, BlockError> {
-    let (mut pairs, mut rises) = (Vec::new(), Vec::new());
+    let (mut pairs, mut twins) = (Vec::new(), Vec::new());
     for cell in &new.cells {
         let Some(other) = twin(base, cell) else { continue };
-        rises.push(Rise::between(steal::percent(other), steal::percent(cell)));
+        twins.push((other, cell));
         pairs.push(Pair {
             name: cell.name.clone(),
             rate: rate_source(new, cell),
@@ -123,8 +128,9 @@ pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<R
         });
     }
     let mut report = report(&[(base, new)], pairs, false, options);
-    for (cell, rise) in report.cells.iter_mut().zip(rises) {
-        let Some(rise) = rise else { continue };
+    for (cell, (base, new)) in report.cells.iter_mut().zip(twins) {
+        cell.floors = BaselineFloor::of(Floor::of(base)).zip(Floor::of(new));
+        let Some(rise) = Rise::between(steal::percent(base), steal::percent(new)) else { continue };
         for row in cell.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
             row.reason.get_or_insert_with(|| Reason::Note(format!("{rise}; run again")));
         }
@@ -239,8 +245,11 @@ fn report(
         let cells = from.cells.iter().filter(|cell| twin(other, cell).is_none());
         cells.map(|cell| cell.name.clone()).collect()
     };
-    let cell =
-        |pair: &Pair| CellReport { name: pair.name.clone(), rows: rows(pair, paired, options) };
+    let cell = |pair: &Pair| CellReport {
+        name: pair.name.clone(),
+        rows: rows(pair, paired, options),
+        floors: None,
+    };
     let mut cells: Vec<CellReport> = pairs.iter().map(cell).collect();
     judge(&mut cells, options);
     Report {

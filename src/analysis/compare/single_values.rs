@@ -51,7 +51,7 @@ pub(crate) fn judge(judgement: &mut Judgement, base: &SingleValues, new: &Single
         rows.push(row(before, after, decision));
     }
     judgement.figures.extend(missing);
-    judgement.report.cells.push(CellReport { name: new.name.clone(), rows });
+    judgement.report.cells.push(CellReport { name: new.name.clone(), rows, floors: None });
     judgement.decision = Decision::overall(judgement.figures.iter().map(|figure| figure.decision));
 }
 

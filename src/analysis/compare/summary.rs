@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::gate::{Decision, Judged, cost_rise};
+use super::percent;
 
 /// Which metrics the regression gate lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,8 +95,8 @@ pub(crate) fn undecided(
     let worst =
         beyond_limit.iter().max_by(|one, other| one.worsening().total_cmp(&other.worsening()));
     let worst = worst.map(|worst| {
-        let percent = 100.0 * (worst.ratio - 1.0);
-        format!("; {} beyond the limit, the worst at {percent:+.0} %", beyond_limit.len())
+        let percent = percent::change(worst.ratio, worst.limit);
+        format!("; {} beyond the limit, the worst at {percent} %", beyond_limit.len())
     });
     let hint = if detail == Detail::FailedMetrics { " --details lists them." } else { "" };
     Some(format!("Undecided: {}{}.{hint}\n", counts.join(", "), worst.unwrap_or_default()))

@@ -9,6 +9,7 @@ use crate::analysis::report::words::escape_controls;
 
 use super::blocks::Endpoint;
 use super::gate::{Decision, Judged, Judgement};
+use super::percent;
 use super::reason::Reason;
 use super::report::{CellReport, Report, Side};
 use super::row::{Metric, Row};
@@ -99,11 +100,11 @@ fn bound(value: f64) -> String {
 }
 
 fn legend(report: &Report) -> Block {
-    let percent = 100.0 * report.same_within;
+    let percent = percent::limit(report.same_within);
     let blocks = if report.paired { "rounds" } else { "repeats" };
     let mut lines = vec![format!(
         "Brackets: 95 % confidence interval of the ratio, from the variation between {blocks}.\n\
-         better, WORSE: the whole interval is beyond {percent:.0} %. same: it is within {percent:.0} %. \
+         better, WORSE: the whole interval is beyond {percent} %. same: it is within {percent} %. \
          noisy: neither.\n(?), (too few), n/a: too few samples or {blocks} for an interval."
     )];
     for (side, cells) in [("base", &report.only_in_base), ("new", &report.only_in_new)] {
@@ -131,18 +132,20 @@ fn legend(report: &Report) -> Block {
 fn changes(report: &Report, verdict: Verdict) -> Vec<String> {
     let rows = report.cells.iter().flat_map(|cell| cell.rows.iter().map(move |row| (cell, row)));
     rows.filter(|(_, row)| row.verdict == verdict)
-        .map(|(cell, row)| format!("{}: {} {}", cell.name, row.name, change(row)))
+        .map(|(cell, row)| {
+            format!("{}: {} {}", cell.name, row.name, change(row, report.same_within))
+        })
         .collect()
 }
 
 /// Formats a row's values, their change and its confidence interval, such as `66.4 us -> 76.1 us,
-/// +15 % (+11 to +19 %)`.
-fn change(row: &Row) -> String {
+/// +15 % (+11 to +19 %)`, precisely enough to compare them with `limit`.
+fn change(row: &Row, limit: f64) -> String {
     let value = |value: Option<f64>| match value {
         None => "n/a".to_owned(),
         Some(value) => numbers::rate_or_latency(value, row.bigger_is_better),
     };
-    let percent = |ratio: f64| format!("{:+.0}", 100.0 * (ratio - 1.0));
+    let percent = |ratio: f64| percent::change(ratio, limit);
     let mut text = format!("{} -> {}", value(row.base), value(row.new));
     if let Some(ratio) = row.ratio {
         text.push_str(&format!(", {} %", percent(ratio)));
@@ -158,7 +161,7 @@ fn change(row: &Row) -> String {
 /// Renders the judgement with a line for each metric that `detail` selects. The result comes first,
 /// and the line that scripts read comes last.
 pub(crate) fn judgement(judgement: &Judgement, detail: Detail) -> String {
-    let Judgement { figures, report, .. } = judgement;
+    let Judgement { figures, floors, report, .. } = judgement;
     // The cells that only the baseline has come last, and have no row.
     let mut rows = report.cells.iter().flat_map(|cell| &cell.rows);
     let metrics: Vec<(&Judged, Option<&Row>)> =
@@ -167,10 +170,11 @@ pub(crate) fn judgement(judgement: &Judgement, detail: Detail) -> String {
         let selected = metrics
             .iter()
             .filter(move |(judged, _)| (judged.decision == Decision::Regression) == has_failed);
-        selected.map(|(judged, row)| figure(judged, row.map(change)))
+        selected.map(|(judged, row)| figure(judged, row.map(|row| change(row, judged.limit))))
     };
     let mut text = summary::headline(figures.iter(), "the baseline");
     text.extend(lines(true));
+    text.extend(floors.map(|floors| format!("{floors}\n")));
     text.push_str(&document::text(&[heading(report)], UNLIMITED));
     let undecided = metrics.iter().filter_map(|(judged, row)| doubt(judged, *row));
     text.extend(summary::undecided(undecided, detail));
@@ -206,7 +210,7 @@ pub(crate) fn figure(judged: &Judged, change: Option<String>) -> String {
         Decision::Inconclusive => "inconclusive",
         Decision::NotJudged => "not judged",
     };
-    let change = change.map(|change| format!(" {change}, limit {:.0} %", 100.0 * limit));
+    let change = change.map(|change| format!(" {change}, limit {} %", percent::limit(*limit)));
     let reason = reason.as_ref().map(|reason| format!("             {reason}\n"));
     let [change, reason] = [change, reason].map(Option::unwrap_or_default);
     let metric = one_line(format!("{cell}: {figure}"));

@@ -54,7 +54,8 @@ impl Entry {
                 .map(|fails| (capacity.holds_per_s.round(), fails.round())),
         };
         let (name, settings) = (capacity.name.clone(), digest(&capacity.settings));
-        self.cells = vec![EntryCell { name, settings, figures: vec![figure], marks: None }];
+        self.cells =
+            vec![EntryCell { name, settings, figures: vec![figure], floor: None, marks: None }];
         self.steal_percents.clear();
         self.sent_loads.truncate(1);
         CAPACITY_WORKLOAD.clone_into(&mut self.workload);
@@ -98,6 +99,7 @@ impl Entry {
             name: name.clone(),
             settings: digest(settings),
             figures: values.map(figure).collect(),
+            floor: None,
             marks: None,
         });
         let own = settings::publishable(settings.clone()).into_iter();

@@ -3,6 +3,7 @@
 //!
 //! [`level`](super::level) names the data on which the empirically tuned thresholds were tuned.
 
+use crate::analysis::compare::floors::{BaselineFloor, Floor};
 use crate::analysis::compare::outages;
 use crate::analysis::statistics;
 use crate::analysis::statistics::bootstrap::{CONFIDENCE, Estimate};
@@ -76,6 +77,7 @@ pub(super) struct Sample<'a> {
     pub(super) error: Option<f64>,
     /// The CPU steal during the run, in percent.
     pub(super) steal_percent: Option<f64>,
+    pub(super) floor: Option<Floor>,
     pub(super) commit: &'a str,
 }
 
@@ -153,6 +155,11 @@ impl<'a> Baseline<'a> {
     /// Returns the median CPU steal, in percent, of the baseline's runs that recorded it.
     pub(super) fn steal_percent(&self) -> Option<f64> {
         statistics::median::median(self.runs.iter().filter_map(|run| run.steal_percent))
+    }
+
+    /// Returns the median floor of the baseline's runs that recorded one.
+    pub(super) fn floor(&self) -> Option<BaselineFloor> {
+        BaselineFloor::of(self.runs.iter().filter_map(|run| run.floor))
     }
 
     fn residuals(&self) -> impl DoubleEndedIterator<Item = f64> {

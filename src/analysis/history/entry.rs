@@ -10,6 +10,7 @@ use crate::analysis::compare::blocks::{
     BlockError, Blocks, Endpoint, complete_repeats, per_repeat,
 };
 use crate::analysis::compare::comparable;
+use crate::analysis::compare::floors::Floor;
 use crate::analysis::compare::{outages, steal};
 use crate::analysis::report::words::escape_controls;
 use crate::analysis::results::added_settings;
@@ -122,6 +123,9 @@ pub struct EntryCell {
     pub settings: String,
     /// The cell's metrics, in the result's order.
     pub figures: Vec<Figure>,
+    /// The cell's floor, if the run measured it. Lines of releases up to 27354fc8 lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) floor: Option<Floor>,
     /// The marks, separated by commas, by which releases up to 27354fc8 described how the cell was
     /// measured.
     #[serde(default, rename = "method", skip_serializing)]
@@ -283,6 +287,7 @@ fn entry_cell(result: &RunResult, cell: &Cell) -> Result<EntryCell, BlockError> 
         name: cell.name.clone(),
         settings: settings_digest(result, cell),
         figures,
+        floor: Floor::of(cell),
         marks: None,
     })
 }

@@ -21,6 +21,7 @@
 
 use std::borrow::Cow;
 
+use crate::analysis::compare::floors::BaselineFloor;
 use crate::analysis::compare::gate::Decision;
 use crate::analysis::compare::steal::Rise;
 
@@ -94,6 +95,7 @@ struct Best<'a> {
     bound: f64,
     level: f64,
     runs: usize,
+    floor: Option<BaselineFloor>,
     commit: &'a str,
 }
 
@@ -157,6 +159,14 @@ impl<'a> MetricGate<'a> {
         };
         let noise = baseline.noise();
         Some(Assessment { decision, level, runs, noise, since, has_crept, has_stepped, steal })
+    }
+
+    /// Returns the floor of the baseline that `assessment` describes.
+    pub(super) fn floor(&self, assessment: &Assessment<'_>) -> Option<BaselineFloor> {
+        match assessment.has_crept {
+            true => self.best?.floor,
+            false => self.baseline.floor(),
+        }
     }
 
     /// Returns whether the latest run was significantly slower than the baseline.
@@ -345,7 +355,8 @@ impl<'a> MetricGate<'a> {
             && self.best.is_none_or(|best| bound < best.bound)
         {
             let Baseline { level, ref runs, .. } = self.baseline;
-            self.best = Some(Best { bound, level, runs: runs.len(), commit: runs[0].commit });
+            let (floor, commit) = (self.baseline.floor(), runs[0].commit);
+            self.best = Some(Best { bound, level, runs: runs.len(), floor, commit });
         }
     }
 

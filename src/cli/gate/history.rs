@@ -71,7 +71,6 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     history.complaints.iter().for_each(|complaint| say(&format!("ackmark: {complaint}")));
     let options = Options {
         limits: super::limits(arguments),
-        same_within: common.same_within,
         percentiles: &arguments.percentiles,
         allow: &common.allow,
         gates: usize::from(*gates_in_job),

@@ -291,7 +291,7 @@ fn judge_rounds(
 
 fn options(arguments: &GateArguments) -> Options {
     Options {
-        same_within: arguments.common.same_within,
+        same_within: limits(arguments).cap(arguments.common.same_within),
         seed: arguments.common.seed,
         correction: Correction::Holm,
         endpoints: Endpoints::Main,

@@ -1,5 +1,6 @@
 mod backoff;
 mod coverage;
+mod floors;
 mod isr_cost;
 mod pairing;
 mod replication;

@@ -496,3 +496,16 @@ fn the_regression_gate_judges_a_burst_by_its_rate_alone() {
         assert_eq!(rows.iter().any(|row| row.name.ends_with("p50")), has_latencies);
     }
 }
+
+#[test]
+fn a_limit_below_the_change_that_counts_as_none_is_applied() {
+    let limits = Limits { max_regression: 0.005, ..LIMITS };
+    let options = Options { same_within: limits.cap(0.03), ..gate_options() };
+    let text = |factor: f64| {
+        let report = compare(&result(&[1.0; 5]), &result(&[factor; 5]), &options).unwrap();
+        text::judgement(&gate::judge(report, limits), Detail::EveryMetric)
+    };
+    let slower = text(1.025);
+    assert!(slower.contains("limit 0.5 %") && slower.ends_with("gate: REGRESSION\n"), "{slower}");
+    assert!(text(1.0).ends_with("gate: PASS\n"), "{}", text(1.0));
+}

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::analysis::compare::blocks::Endpoint;
 use crate::analysis::compare::comparable::Kind;
+use crate::analysis::compare::floors::{Compared, FloorChange, FloorPair};
 use crate::analysis::compare::gate::{Decision, Judged, Limits, cost_rise, regression};
 use crate::analysis::compare::reason::Reason;
 use crate::analysis::compare::row::Metric;
@@ -29,7 +30,6 @@ const ASSUMED_REPEATS: usize = 5;
 
 pub(crate) struct Options<'a> {
     pub(crate) limits: Limits,
-    pub(crate) same_within: f64,
     pub(crate) percentiles: &'a [&'static Percentile],
     /// The kinds of difference that do not exclude an earlier run from the baseline.
     pub(crate) allow: &'a [Kind],
@@ -58,6 +58,9 @@ pub(crate) struct Judgement {
     /// The number of comparable runs in the history.
     runs: usize,
     pub(super) figures: Vec<Row>,
+    /// What the floors say about the cause of a regression.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    floors: Option<FloorChange>,
     notes: Vec<String>,
     /// What differs, if the history has runs but they are not comparable.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -120,6 +123,17 @@ impl Row {
         };
         Row { judged, change: None }
     }
+
+    fn has_steal(&self) -> bool {
+        self.change.as_ref().is_some_and(|change| change.steal.is_some())
+    }
+
+    fn compared(&self) -> Option<Compared<'_>> {
+        let Change { is_rate, base, new, floors, .. } = *self.change.as_ref()?;
+        let worsening = if is_rate { base / new } else { new / base };
+        let failed_by = (self.judged.decision == Decision::Regression).then_some(worsening);
+        Some(Compared { cell: &self.judged.cell, floors, failed_by })
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -142,6 +156,8 @@ struct Change {
     /// The CPU steal of the baseline and of this run, if the rise may explain why the run is slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     steal: Option<Rise>,
+    #[serde(skip)]
+    floors: Option<FloorPair>,
 }
 
 /// A metric that the regression gate judges, with its thresholds.
@@ -227,18 +243,27 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
         Outcome::Judged(Decision::Regression) => loses_baseline(history, run, &[]),
         Outcome::Judged(_) | Outcome::Accepted => false,
     };
+    let floors = floor_change(run, &figures).filter(|_| !run.accepted);
     Judgement {
         decision,
         limits: options.limits,
         workload: run.workload.clone(),
         runs: comparable.len(),
         figures,
+        floors,
         notes,
         mismatch,
         ancestor_of: run.ancestor_of.clone().filter(|_| run.is_rerun()),
         disturbances: run.disturbances.clone(),
         needs_acceptance,
     }
+}
+
+fn floor_change(run: &Entry, figures: &[Row]) -> Option<FloorChange> {
+    let is_stolen = |row: &Row| row.judged.decision == Decision::Regression && row.has_steal();
+    let was_disturbed = !run.disturbances.is_empty() || figures.iter().any(is_stolen);
+    let metrics: Vec<_> = figures.iter().filter_map(Row::compared).collect();
+    FloorChange::of(&metrics, was_disturbed)
 }
 
 /// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and
@@ -301,13 +326,15 @@ fn row(
     let (name, limit) = (gated.name.clone(), gated.limit);
     let mut level = MetricGate::new(Rules {
         kind: gated.kind,
-        limit: cost_rise(limit.max(options.same_within), gated.is_rate),
+        limit: cost_rise(limit, gated.is_rate),
         includes_backoff: gated.is_single_time || outages::includes_backoff(&name),
         metrics,
     });
-    for &(run, cell) in earlier {
-        if let Some(figure) = cell.figure(&name) {
-            level.add(sample(run, cell, figure), run.accepted);
+    for &(run, twin) in earlier {
+        if let Some(figure) = twin.figure(&name) {
+            // A cell with other settings had other writes and round trips.
+            let floor = twin.floor.filter(|_| twin.settings == cell.settings);
+            level.add(Sample { floor, ..sample(run, twin, figure) }, run.accepted);
         }
     }
     let figure = cell.figure(&name);
@@ -336,6 +363,7 @@ fn row(
         runs: assessment.runs,
         noise: assessment.noise,
         steal: assessment.steal,
+        floors: level.floor(&assessment).zip(sample.floor),
         detectable: regression(level.detectable(&sample).exp_m1(), gated.is_rate),
         accepted: run.accepted && level.is_change(&sample),
     });
@@ -370,6 +398,7 @@ fn sample<'a>(run: &'a Entry, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
         cost: sign(figure) * judged_value(run, cell, figure).max(1e-3).ln(),
         error: error.filter(|error| error.is_finite()),
         steal_percent: run.steal_percent(&cell.name),
+        floor: cell.floor,
         commit: &run.commit,
     }
 }

@@ -1,5 +1,7 @@
 //! The text of `gate --history` for a run that differs from all runs in the history.
 
+use crate::analysis::compare::gate::Limits;
+use crate::analysis::compare::percent;
 use crate::analysis::compare::summary::Detail;
 use crate::analysis::history::mismatch::{Change, Mismatch};
 use crate::analysis::report::numbers;
@@ -8,14 +10,19 @@ use crate::analysis::report::numbers;
 const CHANGES_SHOWN_MAX: usize = 6;
 
 /// Renders the changes since the closest run, and says how the run can be judged.
-pub(super) fn text(mismatch: &Mismatch, detail: Detail, is_disturbed: bool) -> String {
+pub(super) fn text(
+    mismatch: &Mismatch,
+    limits: &Limits,
+    detail: Detail,
+    is_disturbed: bool,
+) -> String {
     let count = mismatch.changes.len();
     let shown = if detail == Detail::EveryMetric { count } else { count.min(CHANGES_SHOWN_MAX) };
     let mut text = String::new();
     if count > 0 {
         text.push_str("Changes since that run, the worst first (not judged):\n");
     }
-    text.extend(mismatch.changes[..shown].iter().map(line));
+    text.extend(mismatch.changes[..shown].iter().map(|change| line(change, limits)));
     if shown < count {
         text.push_str(&format!("  {} more; --details lists them.\n", count - shown));
     }
@@ -42,9 +49,9 @@ pub(super) fn text(mismatch: &Mismatch, detail: Detail, is_disturbed: bool) -> S
     }
 }
 
-fn line(change: &Change) -> String {
+fn line(change: &Change, limits: &Limits) -> String {
     let [base, new] =
         [change.base, change.new].map(|value| numbers::rate_or_latency(value, change.is_rate));
-    let percent = 100.0 * (change.new / change.base - 1.0);
-    format!("  {}: {} {base} -> {new}, {percent:+.0} %\n", change.cell, change.figure)
+    let percent = percent::change(change.new / change.base, limits.max_regression);
+    format!("  {}: {} {base} -> {new}, {percent} %\n", change.cell, change.figure)
 }

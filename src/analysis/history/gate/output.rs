@@ -1,6 +1,7 @@
 //! The text of `gate --history`.
 
 use crate::analysis::compare::gate::{Decision, Judged};
+use crate::analysis::compare::percent;
 use crate::analysis::compare::summary::{self, Detail, Doubt};
 use crate::analysis::compare::text as gate_text;
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
@@ -31,6 +32,7 @@ impl Judgement {
             _ => self.headline() + &disturbances,
         };
         text.extend(self.lines(Decision::Regression));
+        text.extend(self.floors.map(|floors| format!("{floors}\n")));
         match self.decision {
             Outcome::Judged(Decision::Regression) => text.push_str(self.advice()),
             Outcome::Accepted if self.runs > 0 => text.push_str(&self.accepted_metrics()),
@@ -41,7 +43,9 @@ impl Judgement {
             let is_disturbed = !self.disturbances.is_empty();
             let mismatch = self.mismatch.as_ref();
             text.extend(
-                mismatch.map(|mismatch| not_compared::text(mismatch, detail, is_disturbed)),
+                mismatch.map(|mismatch| {
+                    not_compared::text(mismatch, &self.limits, detail, is_disturbed)
+                }),
             );
         }
         text.extend(summary::undecided(self.figures.iter().filter_map(Row::doubt), detail));
@@ -85,9 +89,7 @@ impl Judgement {
 
     /// Says what to do about a regression. Accepting a disturbed run would make its baseline too slow.
     fn advice(&self) -> &'static str {
-        let is_stolen =
-            |row: &Row| row.change.as_ref().is_some_and(|change| change.steal.is_some());
-        match self.disturbances.is_empty() && !self.failed().all(is_stolen) {
+        match self.disturbances.is_empty() && !self.failed().all(Row::has_steal) {
             true => "If the change is intended, accept it with --accept.\n",
             false => {
                 "Run again once the disturbance has ended. The failed values enter no baseline.\n"
@@ -115,12 +117,14 @@ impl Judgement {
         self.doubted(Doubt::StolenCpu).next()?;
         let mut table = Table::new(&["slow while CPU time was stolen", "this run"])
             .numbers(&["stolen", "usually"]);
-        for Row { judged: Judged { cell, figure, .. }, change } in self.doubted(Doubt::StolenCpu) {
+        for Row { judged: Judged { cell, figure, limit, .. }, change } in
+            self.doubted(Doubt::StolenCpu)
+        {
             let change = change.as_ref()?;
             let steal = change.steal?;
             let [stolen, usually] =
                 [steal.to_percent, steal.from_percent].map(|percent| format!("{percent:.0} %"));
-            table.push([format!("{cell}: {figure}"), change.text(), stolen, usually]);
+            table.push([format!("{cell}: {figure}"), change.text(*limit), stolen, usually]);
         }
         let legend =
             "The hypervisor may have slowed these metrics. Run again, or use dedicated CPUs.";
@@ -132,15 +136,15 @@ impl Judgement {
         self.doubted(Doubt::Noise).next()?;
         let mut table = Table::new(&["too noisy to judge at the limit", "this run"])
             .numbers(&["limit", "detects"]);
-        let percent = |fraction: f64| format!("{:.0} %", 100.0 * fraction);
         for Row { judged: Judged { cell, figure, limit, .. }, change } in self.doubted(Doubt::Noise)
         {
             let change = change.as_ref()?;
             let detects = match change.detectable > DETECTABLE_SHOWN_MAX {
-                true => format!("over {}", percent(DETECTABLE_SHOWN_MAX)),
-                false => percent(change.detectable),
+                true => format!("over {} %", percent::limit(DETECTABLE_SHOWN_MAX)),
+                false => format!("{} %", percent::regression(change.detectable, *limit)),
             };
-            table.push([format!("{cell}: {figure}"), change.text(), percent(*limit), detects]);
+            let shown_limit = format!("{} %", percent::limit(*limit));
+            table.push([format!("{cell}: {figure}"), change.text(*limit), shown_limit, detects]);
         }
         let legend = "detects: the smallest regression that fails at once. A smaller one may fail if it lasts.";
         Some(document::text(&[table.into(), Block::Paragraph(legend.to_owned())], UNLIMITED))
@@ -149,7 +153,8 @@ impl Judgement {
 
 impl Row {
     fn line(&self) -> String {
-        gate_text::figure(&self.judged, self.change.as_ref().map(Change::text))
+        let change = self.change.as_ref().map(|change| change.text(self.judged.limit));
+        gate_text::figure(&self.judged, change)
     }
 
     /// Returns why the metric is undecided, if it is, and how it changed.
@@ -171,13 +176,13 @@ impl Row {
 
 impl Change {
     /// Formats the change, as in `66.4 us -> 76.1 us, +15 % (noise 3.0 %, baseline of 12 runs)`.
-    fn text(&self) -> String {
+    fn text(&self, limit: f64) -> String {
         let [base, new] =
             [self.base, self.new].map(|value| numbers::rate_or_latency(value, self.is_rate));
         let noise =
             self.noise.map_or("unknown".to_owned(), |noise| format!("{:.1} %", 100.0 * noise));
-        let (percent, runs) = (100.0 * (self.new / self.base - 1.0), self.runs);
+        let (percent, runs) = (percent::change(self.new / self.base, limit), self.runs);
         let plural = if runs == 1 { "" } else { "s" };
-        format!("{base} -> {new}, {percent:+.0} % (noise {noise}, baseline of {runs} run{plural})")
+        format!("{base} -> {new}, {percent} % (noise {noise}, baseline of {runs} run{plural})")
     }
 }

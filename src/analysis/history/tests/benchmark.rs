@@ -217,7 +217,7 @@ fn failures(costs: &[f64]) -> Vec<bool> {
     let mut level = MetricGate::new(rules(MetricKind::Median));
     let mut failed = Vec::new();
     for (&cost, commit) in costs.iter().zip(&commits) {
-        let sample = Sample { cost, error: None, steal_percent: None, commit };
+        let sample = Sample { cost, error: None, steal_percent: None, floor: None, commit };
         failed.push(
             level
                 .assess(&sample)

@@ -17,7 +17,7 @@ use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 fn options() -> Options<'static> {
     const JUDGED: &[&Percentile] = &[&PERCENTILES[0], &PERCENTILES[3]];
     let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
-    Options { limits, same_within: 0.03, percentiles: JUDGED, allow: &[], gates: 1 }
+    Options { limits, percentiles: JUDGED, allow: &[], gates: 1 }
 }
 
 pub(super) fn judged(history: &[Entry], run: &Entry) -> Judgement {
@@ -127,8 +127,13 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
                 .enumerate()
                 .map(|(job, commit)| {
                     let cost = noise() + if job < 30 { 0.0 } else { 1.25_f64.ln() };
-                    let sample =
-                        Sample { cost, error: Some(deviation / 3.0), steal_percent: None, commit };
+                    let sample = Sample {
+                        cost,
+                        error: Some(deviation / 3.0),
+                        steal_percent: None,
+                        floor: None,
+                        commit,
+                    };
                     let decision = level.assess(&sample).map(|assessment| assessment.decision);
                     level.add(sample, false);
                     decision == Some(Regression)
@@ -294,4 +299,29 @@ fn the_limit_of_a_rate_is_a_fraction_of_its_baseline() {
         let judgement = judge(&steady(20), &run, &Options { limits, ..options() });
         assert_eq!(judgement.decision, Outcome::Judged(if fails { Regression } else { Pass }));
     }
+}
+
+#[test]
+fn a_small_limit_is_applied_and_printed_as_it_was_given() {
+    let limits = Limits { max_regression: 0.005, max_tail_regression: 0.25 };
+    let night = |index: usize, rate: f64| {
+        let mut run = run(index, 100.0);
+        run.cells[0].figures[3].value = rate;
+        run
+    };
+    let rate_line = |history: &[Entry], rate: f64| {
+        let run = night(history.len(), rate);
+        let text = judge(history, &run, &Options { limits, ..options() }).text(EveryMetric);
+        text.lines().find(|line| line.contains(": rate ")).unwrap().to_owned()
+    };
+    let mut history: Vec<_> = (0..30).map(|at| night(at, 1_999.0 + (at % 3) as f64)).collect();
+    let line = rate_line(&history, 1_996.0);
+    assert!(line.starts_with("pass") && line.contains("-0.2 %"), "{line}");
+    assert!(line.ends_with("limit 0.5 %"), "{line}");
+    for at in 30..55 {
+        let line = rate_line(&history, 1_950.0);
+        assert!(!line.starts_with("pass") && line.contains("-2.5 %"), "{line}");
+        history.push(night(at, 1_950.0));
+    }
+    assert!(rate_line(&history, 1_950.0).starts_with("REGRESSION"));
 }

@@ -15,7 +15,7 @@ use crate::runtime::measure::histogram::PERCENTILES;
 pub(super) fn allowing(history: &[Entry], run: &Entry, allow: &[Kind]) -> Judgement {
     let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
     let percentiles = &[&PERCENTILES[0]];
-    judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow, gates: 1 })
+    judge(history, run, &Options { limits, percentiles, allow, gates: 1 })
 }
 
 /// Returns a run that has recorded its settings, its machine and its cluster.

@@ -4,6 +4,7 @@ mod changes;
 mod disturbed;
 mod exports;
 mod files;
+mod floors;
 mod gate;
 mod isr_cost;
 mod joining;
@@ -49,6 +50,7 @@ fn entry(index: usize, p50_us: f64) -> Entry {
         cells: vec![EntryCell {
             name: "acks=all \"fsync\"".to_owned(),
             settings: "0000000000000002".to_owned(),
+            floor: None,
             marks: None,
             figures: vec![
                 figure("acknowledged p50", p50),

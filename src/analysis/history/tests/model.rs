@@ -24,7 +24,7 @@ pub(super) fn rules(kind: MetricKind) -> Rules {
 }
 
 fn sample(cost: f64, error: Option<f64>) -> Sample<'static> {
-    Sample { cost, error, steal_percent: None, commit: "" }
+    Sample { cost, error, steal_percent: None, floor: None, commit: "" }
 }
 
 fn normal(deviation: f64, random: &mut ChaCha8Rng) -> f64 {

@@ -121,7 +121,7 @@ fn a_tripled_volatile_metric_fails_by_its_second_run_and_an_unchanged_one_rarely
         let noise: f64 = StandardNormal.sample(&mut random);
         let spike = if random.random_bool(0.05) { 2.0 } else { 1.0 };
         let cost = f64::ln(factor * spike) + 0.18 * noise;
-        Sample { cost, error: Some(0.1), steal_percent: None, commit: "" }
+        Sample { cost, error: Some(0.1), steal_percent: None, floor: None, commit: "" }
     };
     let mut false_alarms = 0;
     for runs in [2, 5, 12, 40] {

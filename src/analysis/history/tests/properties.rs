@@ -13,7 +13,7 @@ const HISTORIES: u64 = 300;
 
 fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
     let error = random.random_bool(0.3).then(|| random.random_range(0.0..0.1));
-    Sample { cost, error, steal_percent: None, commit: "" }
+    Sample { cost, error, steal_percent: None, floor: None, commit: "" }
 }
 
 /// Feeds a regression gate a random history, whose periods differ in their mean, drift, noise and
@@ -80,8 +80,13 @@ fn a_slower_run_never_gets_a_better_outcome() {
 fn better_runs_replace_a_short_and_noisy_level() {
     let mut level = MetricGate::new(Rules { metrics: 3, ..rules(MetricKind::Median) });
     let failed = [477, 650, 449, 350, 374, 313, 311, 321, 308, 310, 620].into_iter().filter(|us| {
-        let sample =
-            Sample { cost: f64::from(*us).ln(), error: None, steal_percent: None, commit: "" };
+        let sample = Sample {
+            cost: f64::from(*us).ln(),
+            error: None,
+            steal_percent: None,
+            floor: None,
+            commit: "",
+        };
         let decision = level.assess(&sample).map(|assessment| assessment.decision);
         level.add(sample, false);
         decision == Some(Regression)
