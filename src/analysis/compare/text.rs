@@ -1,8 +1,6 @@
 //! Renders a comparison report and the regression gate's judgement as text. Each metric stays on
 //! one line, so that logs can be searched.
 
-use std::collections::BTreeSet;
-
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::analysis::report::numbers;
 use crate::analysis::report::words::escape_controls;
@@ -10,7 +8,6 @@ use crate::analysis::report::words::escape_controls;
 use super::blocks::Endpoint;
 use super::gate::{Decision, Judged, Judgement};
 use super::percent;
-use super::reason::Reason;
 use super::report::{CellReport, Report, Side};
 use super::row::{Metric, Row};
 use super::summary::{self, Change, Detail, Doubt};

@@ -11,7 +11,6 @@ use super::entry::{Entry, EntryCell, Figure};
 use super::machines::digest;
 use super::settings;
 
-pub(super) const SURVEY_WORKLOAD: &str = "survey";
 const CAPACITY_WORKLOAD: &str = "capacity";
 pub(super) const ISR_COST_WORKLOAD: &str = "isr-cost";
 /// The setting that lists the workload keys that the user set for `isr-cost`.

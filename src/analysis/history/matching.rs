@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::analysis::compare::adapted;
 use crate::analysis::compare::comparable::Kind;
+use crate::analysis::results::revision::Method;
 
-use super::assembly::SURVEY_WORKLOAD;
+use super::continuity::is_same_cluster;
 use super::entry::{Entry, EntryCell};
 use super::environment;
 
@@ -63,25 +64,49 @@ impl<'a> Matcher<'a> {
     }
 
     pub(super) fn shares_revision(&self, earlier: &Entry) -> bool {
-        earlier.revision() == self.run.revision()
+        !earlier.revision().differs_from(self.run.revision())
     }
 
-    /// Returns the latest of the `comparable` runs that needs no acceptance, if the user has since
-    /// replaced one of its cells by a cell that has no baseline, as by changing one part of the
-    /// workload.
+    /// Returns one of the `comparable` runs if the user has since replaced one of its cells by a cell
+    /// that has no baseline, as by changing one part of the workload.
     pub(super) fn partly_replaced(&self, comparable: &[&'a Entry]) -> Option<&'a Entry> {
-        let latest = *comparable.iter().rfind(|run| !run.awaits_acceptance())?;
-        let lacks_baseline = |cell: &EntryCell| self.baseline_runs(comparable, cell).is_empty();
-        (self.replaces_cell(latest) && self.run.cells.iter().any(lacks_baseline)).then_some(latest)
+        let cells = self.run.cells.iter();
+        let mut new_cells = cells.filter(|cell| self.baseline_runs(comparable, cell).is_empty());
+        new_cells.find_map(|cell| {
+            let mut accepted = comparable.iter().copied().filter(|run| !run.awaits_acceptance());
+            let with_name = accepted.clone().rfind(|run| run.cell(&cell.name).is_some());
+            let latest = with_name.or_else(|| accepted.next_back())?;
+            (self.replaces_cell(latest) && !self.was_measured_elsewhere(cell)).then_some(latest)
+        })
     }
 
-    /// Returns whether the user replaced a cell of `earlier` by another. A survey chooses the rates
-    /// of some of its cells itself.
+    /// Returns whether `cell` had a baseline on another machine or under another revision. Jobs that
+    /// share a history and some of their cells then each start their new baseline.
+    fn was_measured_elsewhere(&self, cell: &EntryCell) -> bool {
+        self.earlier.iter().any(|earlier| {
+            let is_revised = !self.shares_revision(earlier) && self.run.is_upgrade_of(earlier);
+            !earlier.awaits_acceptance()
+                && is_same_cluster(earlier.cluster.as_ref(), self.run.cluster.as_ref())
+                && (is_revised || self.twin(earlier, cell).is_some())
+        })
+    }
+
+    /// Returns whether the user replaced a cell of `earlier` by another.
     pub(super) fn replaces_cell(&self, earlier: &Entry) -> bool {
+        let is_replacement = |cell: &EntryCell| match self.run.revision().method {
+            // A survey chooses the rates of some cells, and `isr-cost` leaves out or renames what
+            // does not fit.
+            Method::Survey => false,
+            Method::IsrCost => earlier.cell(&cell.name).is_some(),
+            Method::Run | Method::Verdict | Method::Drive => true,
+        };
         !self.allows(Kind::Workload)
-            && self.run.workload != SURVEY_WORKLOAD
             && earlier.cells.iter().any(|cell| self.misses(earlier, cell))
-            && self.run.cells.iter().any(|cell| self.twin(earlier, cell).is_none())
+            && self
+                .run
+                .cells
+                .iter()
+                .any(|cell| self.twin(earlier, cell).is_none() && is_replacement(cell))
             && !self.run.is_upgrade_of(earlier)
     }
 

@@ -46,7 +46,7 @@ pub(super) struct Change {
 }
 
 impl Mismatch {
-    /// Compares the new run with the [`reference`] run, if there is one. `metrics` names the metrics
+    /// Compares the new run with the [`reference()`] run, if there is one. `metrics` names the metrics
     /// of a cell whose changes are listed.
     pub(super) fn of(
         matcher: &Matcher<'_>,

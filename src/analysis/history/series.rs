@@ -235,7 +235,7 @@ pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Ent
                 // A revision may change the settings of an unchanged job.
                 let is_revised = |(_, sources): &(Series, Vec<&Entry>)| {
                     sources.last().is_some_and(|last| {
-                        last.revision() != run.revision() && run.is_upgrade_of(last)
+                        last.revision().differs_from(run.revision()) && run.is_upgrade_of(last)
                     })
                 };
                 let is_metric = |(series, _): &(Series, Vec<&Entry>)| {
@@ -269,7 +269,7 @@ pub(super) fn collect(runs: &[Entry], joining: Joining) -> Vec<(Series, Vec<&Ent
                 let latest = sources.iter().rfind(|earlier| !earlier.is_rerun());
                 let before = latest.map(|latest| latest.revision());
                 if let Some(before) =
-                    before.filter(|before| *before != run.revision() && !run.is_rerun())
+                    before.filter(|before| before.differs_from(run.revision()) && !run.is_rerun())
                 {
                     series.settings.clone_from(&cell.settings);
                     series.method_changes.push(MethodChange {

@@ -63,7 +63,8 @@ impl Series {
         let is_marked = !environment::alternates(digests);
         for (pair, digests) in counted.windows(2).zip(digests.windows(2)) {
             let (earlier, later) = (runs[pair[0]], runs[pair[1]]);
-            let is_revised = earlier.revision() != later.revision() && later.is_upgrade_of(earlier);
+            let is_revised =
+                earlier.revision().differs_from(later.revision()) && later.is_upgrade_of(earlier);
             if is_marked && digests[0] != digests[1] && !is_revised {
                 let what = settings_change(earlier, later);
                 self.setting_changes.push(SettingChange { at: pair[1], what, is_allowed });

@@ -62,16 +62,15 @@ pub struct Revision {
 enum Change {
     /// The command derives these settings differently, so they may have any new value.
     Derived(&'static [&'static str]),
-    Default {
-        key: &'static str,
-        from: &'static str,
-        to: &'static str,
-    },
+    /// The setting `key` went from one value to another. `None` stands for any value.
+    Value { key: &'static str, from: Option<&'static str>, to: Option<&'static str> },
 }
 
 /// The settings that a survey or a verdict derives from its budget, the free space and the CPUs.
-const SIZES: [&str; 7] = [
+const SIZES: [&str; 9] = [
     "load.duration",
+    "load.duration_max",
+    "load.steady_round",
     "load.warmup",
     "load.threads",
     "cluster.segment_bytes",
@@ -81,12 +80,18 @@ const SIZES: [&str; 7] = [
 ];
 
 /// The settings that each revision changed. Any other difference between two runs is the user's.
-const REVISED: [(Method, u32, Change); 5] = [
+const REVISED: [(Method, u32, Change); 6] = [
     (Method::Survey, 5, Change::Derived(&SIZES)),
     (Method::Survey, 5, Change::Derived(&["load.linger"])),
     (Method::Verdict, 6, Change::Derived(&SIZES)),
-    (Method::Drive, 6, Change::Derived(&["load.threads"])),
-    (Method::Drive, 6, Change::Default { key: "load.in_flight_max", from: "256", to: "5" }),
+    // A verdict's chosen threads are left out of its settings, which reads as the default.
+    (Method::Drive, 6, Change::Value { key: "load.threads", from: None, to: Some("1") }),
+    (Method::Drive, 6, Change::Value { key: "load.consumers", from: Some("1"), to: None }),
+    (
+        Method::Drive,
+        6,
+        Change::Value { key: "load.in_flight_max", from: Some("256"), to: Some("5") },
+    ),
 ];
 
 impl Revision {
@@ -103,14 +108,24 @@ impl Revision {
         });
         between.any(|(.., change)| match *change {
             Change::Derived(keys) => keys.iter().any(|name| is_key(name)),
-            Change::Default { key, from, to } => is_key(key) && (before, after) == (from, to),
+            Change::Value { key, from, to } => {
+                is_key(key)
+                    && from.is_none_or(|from| from == before)
+                    && to.is_none_or(|to| to == after)
+            }
         })
     }
 
-    /// Describes the change to `later`, as in `the method of measuring was run revision 2 and is run
-    /// revision 3`. Returns `None` if both are the same.
+    /// Returns whether `other` is another revision of the same method. Results of different methods
+    /// differ in their cluster or their cells, and are told apart by those.
+    pub(crate) fn differs_from(self, other: Revision) -> bool {
+        self.method == other.method && self.number != other.number
+    }
+
+    /// Describes the change to `later`, if that [differs](Revision::differs_from) from this one.
     pub(crate) fn change_to(self, later: Revision) -> Option<String> {
-        (self != later).then(|| format!("the method of measuring was {self} and is {later}"))
+        self.differs_from(later)
+            .then(|| format!("the method of measuring was {self} and is {later}"))
     }
 }
 
@@ -131,10 +146,11 @@ mod tests {
         for (from, to, key, after, is_explained) in [
             (5, 6, window, "5", true),
             (1, 9, "part.large.load.in_flight_max", "5", true),
-            (5, 6, "load.threads", "7", true),
+            (5, 6, "load.threads", "1", true),
+            (5, 6, "load.threads", "7", false),
             (5, 6, window, "100", false),
             (5, 6, "load.duration", "5", false),
-            (5, 6, "payload.threads", "5", false),
+            (5, 6, "payload.threads", "1", false),
             (6, 7, window, "5", false),
             (4, 5, window, "5", false),
             (6, 6, window, "5", false),
@@ -142,7 +158,7 @@ mod tests {
             let found = drive(from).explains(drive(to), key, "256", after);
             assert_eq!(found, is_explained, "{from} to {to}: {key} = {after}");
         }
-        assert!(!drive(5).explains(Method::Verdict.current(), "load.threads", "1", "2"));
+        assert!(!drive(5).explains(Method::Verdict.current(), "load.threads", "2", "1"));
     }
 
     #[test]

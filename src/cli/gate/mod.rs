@@ -5,7 +5,7 @@ mod against;
 mod history;
 mod isr_cost;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use clap::Args;
@@ -122,10 +122,7 @@ pub fn run(mut arguments: GateArguments) -> Result<Exit, Failure> {
         }
         (None, Some(baseline), Some(new)) => {
             let (base, new) = (Input::load(baseline)?, Input::load(new)?);
-            let [before, after] = [&base, &new].map(Input::revision);
-            // Results of different methods are refused with what else distinguishes them.
-            if let Some(change) = before.change_to(after).filter(|_| before.method == after.method)
-            {
+            if let Some(change) = base.revision().change_to(new.revision()) {
                 return not_compared(arguments, &change, "Record a new baseline.");
             }
             let judgement = judge_stored(arguments, &base, &new)?;

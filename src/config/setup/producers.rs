@@ -41,6 +41,10 @@ pub(crate) struct Producers {
     pub(crate) client: Client,
     /// Whether a configuration file described the producers.
     pub(crate) has_file: bool,
+    /// Whether that file was an application's log, or a Spring Boot or Kafka Connect file. Only
+    /// releases up to 27354fc8 recorded this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) are_of_application: bool,
     /// Whether producers for ackmark's own brokers have the Java client's defaults instead of those
     /// that a survey chooses, because the user described Java producers.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

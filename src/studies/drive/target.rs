@@ -25,7 +25,7 @@ use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
 use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::gauges::LoadGauges;
-use crate::load::client::inspection::{Defaults, Inspection};
+use crate::load::client::inspection::Inspection;
 use crate::load::client::permissions::Operation;
 use crate::load::client::quotas::{DRIVER_CLIENT_ID, FETCH_BYTES, Quota};
 use crate::load::client::retention_room::RetentionRoom;

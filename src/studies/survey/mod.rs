@@ -43,7 +43,7 @@ use crate::studies::shared::request::{
 };
 use crate::studies::shared::schedule::{Cost, Schedule, Step};
 use crate::studies::shared::stored::{Record, Survey};
-use crate::studies::shared::workloads::{ALL_MODES, LINGER, MODES, Site};
+use crate::studies::shared::workloads::{ALL_MODES, MODES, Site};
 use crate::studies::shared::{feasible, sizing};
 
 /// The allowed range of `--budget`.
@@ -223,11 +223,6 @@ fn new_planner<'a>(
         && let Some(linger) = earlier.settings.get("linger")
     {
         record.settings.entry("linger".to_owned()).or_insert_with(|| linger.clone());
-    }
-    if record.settings.contains_key("linger") {
-        // The user's linger overrides the plan's. Reset the plan's to the default, so that the logs
-        // keep the sizes that earlier results with this linger had.
-        record.plan = record.plan.with_linger(LINGER);
     }
     let site = Site {
         modes,

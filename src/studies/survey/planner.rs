@@ -14,7 +14,7 @@ use crate::studies::shared::capacity::search::SHORT_S_MIN;
 use crate::studies::shared::cost;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
-use crate::studies::shared::plan::{Plan, REPLICAS};
+use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::probes::{PROBE_LENGTH, Probes};
 use crate::studies::shared::request::{Request, SurveyError};
 use crate::studies::shared::schedule::{Cost, Step};

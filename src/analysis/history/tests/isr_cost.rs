@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::gate::judged;
 use super::mismatch::{described, set};
 use super::series_of;
-use crate::analysis::compare::gate::Decision::{self, Inconclusive, NotJudged, Pass, Regression};
+use crate::analysis::compare::gate::Decision::{self, NotJudged, Pass, Regression};
 use crate::analysis::history::entry::{Entry, EntryCell, Figure};
 use crate::analysis::history::export::Format;
 use crate::analysis::history::gate::Outcome;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::gate::judged;
-use super::mismatch::{allowing, described, set};
+use super::mismatch::{allowing, described, move_to_machine, set};
 use super::series_of;
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::compare::gate::Decision::Regression;
@@ -90,14 +90,15 @@ fn the_users_change_awaits_acceptance_during_and_after_an_upgrade() {
         assert_eq!(job(history, Entry { accepted: true, ..run.clone() }), StartsBaseline);
         assert_eq!(job(history, run), Passes);
     }
-    let with_threads = |number, threads| {
-        let mut run = drive(number, "5", 100.0);
-        set(&mut run, "load.threads", threads);
+    let verdict = |number, duration| {
+        let mut run = described(0, 100.0);
+        run.revision = Some(Revision { method: Method::Verdict, number });
+        set(&mut run, "load.duration", duration);
         run
     };
-    let history = &mut history_of(&with_threads(5, "1"));
-    assert_eq!(job(history, with_threads(6, "2")), StartsBaseline);
-    assert_eq!(job(history, with_threads(6, "3")), AwaitsAcceptance);
+    let history = &mut history_of(&verdict(5, "30s"));
+    assert_eq!(job(history, verdict(6, "40s")), StartsBaseline);
+    assert_eq!(job(history, verdict(6, "50s")), AwaitsAcceptance);
 }
 
 #[test]
@@ -177,8 +178,23 @@ fn a_part_may_be_added_or_left_out_and_a_survey_may_choose_other_rates() {
     let (whole, main) = (with_part(None, [100.0; 2]), described(0, 100.0));
     assert_eq!(job(&mut history_of(&whole), main.clone()), Passes);
     assert_eq!(job(&mut history_of(&main), whole), Passes);
-    let survey = |rate| Entry { workload: "survey".to_owned(), ..with_part(rate, [100.0; 2]) };
+    let revision = Some(Method::Survey.current());
+    let survey = |rate| Entry { revision, ..with_part(rate, [100.0; 2]) };
     assert_eq!(job(&mut history_of(&survey(None)), survey(Some("1"))), Passes);
+}
+
+#[test]
+fn a_job_without_the_part_hides_no_change_and_a_new_machine_is_none() {
+    let history = &mut history_of(&with_part(None, [100.0; 2]));
+    job(history, described(0, 100.0));
+    let other = with_part(Some("32768"), [100.0; 2]);
+    assert_eq!(job(history, other.clone()), AwaitsAcceptance);
+    job(history, Entry { accepted: true, ..other.clone() });
+    let moved = [with_part(None, [100.0; 2]), other].map(|mut run| {
+        move_to_machine(&mut run, "B");
+        job(history, run)
+    });
+    assert_eq!(moved, [StartsBaseline, Passes]);
 }
 
 #[test]
