@@ -72,7 +72,10 @@ impl Demand {
         };
         let draining = if load.backlog_bytes > 0 { load.backlog_subscriptions } else { 0 };
         let subscribers = (load.subscriptions.saturating_sub(1) + draining) as u64;
-        let links = producer_links * cell.connections as u64 + thread_links + subscribers * leaders;
+        let consumers = load.consumers as u64;
+        let fetch_links = partitions.min(consumers.next_multiple_of(threads) * leaders)
+            + subscribers * partitions.min(consumers * leaders);
+        let links = producer_links * cell.connections as u64 + fetch_links;
         // All connections for metadata may go to one broker, as do those to a group's coordinator.
         let metadata = threads.min(partitions) + subscribers;
         let members = cell.group.map_or(0, |group| group.members as u64);
