@@ -60,7 +60,7 @@ list_targets = awk -v only='$1' \
 .DEFAULT_GOAL := help
 
 ## Start here
-.PHONY: run quick build build-unoptimised unit test-quick test help help-all
+.PHONY: run quick build build-unoptimised unit test-quick test test-long help help-all
 
 # run the default workload (under two minutes), survey this machine (BUDGET=4m), then run isr-cost (6m)
 run: build
@@ -90,9 +90,13 @@ test-quick: check-sources
 	$(CARGO) fmt --check
 	CARGO="$(CARGO)" scripts/test.sh --quick
 
-# run all tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
+# run the tests and list the skipped ones; EXPECTED_SKIPS=FILE fails on a skip that FILE does not list
 test: check-sources
 	CARGO="$(CARGO)" scripts/test.sh
+
+# run `make test` with all seeds of the simulations and with the long surveys, before a release
+test-long: check-sources
+	TEST_LONG=1 CARGO="$(CARGO)" scripts/test.sh
 
 # list the most useful targets
 help:

@@ -2,38 +2,57 @@
 # Runs all tests, then lists the slowest, each phase's time and the skips.
 # A test skips by printing a line that starts with SKIPPED.
 # If EXPECTED_SKIPS names a file of regular expressions, a skip that matches none fails.
-# Arguments go to `cargo test`: scripts/test.sh --test suite faults::
-# A first argument --quick runs the unit tests with fewer seeds, and those of tests/suite/quick.txt.
+# With TEST_LONG=1, the tests run all their seeds, and those of tests/suite/long.txt run too.
+#   test.sh --quick     runs the unit tests with fewer seeds, and the tests of tests/suite/quick.txt
+#   test.sh --build     only builds the tests that use the optimised library
+#   test.sh ARGUMENT... passes the arguments to `cargo test`: test.sh --test suite faults::
 # With CARGO_INCREMENTAL=0, selected tests use the build of a full run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-read -ra cargo <<<"${CARGO:-cargo}"
-skips=$(mktemp) times=$(mktemp) phases=$(mktemp) deferred=$(mktemp)
-trap 'rm -f "$skips" "$times" "$phases" "$deferred"' EXIT
+skips=$(mktemp) times=$(mktemp) phases=$(mktemp)
+trap 'rm -f "$skips" "$times" "$phases"' EXIT
 
-if (($# == 0)); then
+if (($# == 0)) || [[ $1 == --build ]]; then
     # A full run usually follows a fresh clone or many edits, where an incremental build takes longer.
-    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0} TEST_DEFERRED=$deferred
+    export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 fi
 
-settings=(--config "target.'cfg(all())'.runner = 'scripts/test_runner.sh'")
-if [[ ${CARGO_INCREMENTAL-} == 0 ]]; then
-    # Every unit has its own copies of the inlined functions, so fewer units are less work.
-    settings+=(--config profile.dev.package.ackmark.codegen-units=8)
-fi
+# shellcheck source=scripts/test_builds.sh
+source scripts/test_builds.sh
+integration=(--test fuzz_corpus --test hot_path --test suite)
+build() { optimised --no-run --test model "${integration[@]}"; }
 
-if [[ ${1-} == --quick ]]; then
-    export TEST_LIST=tests/suite/quick.txt PROPTEST_CASES=${PROPTEST_CASES:-32} STORAGE_SEEDS=${STORAGE_SEEDS:-1}
-    set -- --lib --test suite "${@:2}"
+# Runs the tests that the arguments select. It fails at its end if any of them failed.
+run() {
+    local failed=0
+    case ${1-} in
+    '')
+        build || return
+        echo "phase: $SECONDS build"
+        TEST_BESIDE=scripts/test_computing.sh optimised "${integration[@]}" -- --show-output || failed=1
+        # These tests mostly wait for timers and sockets.
+        unit_tests --show-output --test-threads=$(($(nproc) + 1)) "${computing[@]/#/--skip=}" || failed=1
+        ;;
+    --quick)
+        export TEST_LIST=tests/suite/quick.txt PROPTEST_CASES=${PROPTEST_CASES:-32}
+        unit_tests --show-output || failed=1
+        optimised --test suite "${@:2}" -- --show-output || failed=1
+        ;;
+    *) optimised "$@" -- --show-output || failed=1 ;;
+    esac
+    return "$failed"
+}
+
+if [[ ${1-} == --build ]]; then
+    build
+    exit
 fi
 
 # Removes the captured output of passing tests from the stream and saves its skips and times.
 collect() {
     local line test='' captured=false
     while IFS= read -r line; do
-        # Cargo writes nothing here until it has built the tests.
-        [[ -s $phases ]] || echo "$SECONDS build" >"$phases"
         if [[ $line =~ ^test\ ([^ ]+)\ .*\<([0-9.]+)s\>$ ]]; then
             echo "${BASH_REMATCH[2]} ${BASH_REMATCH[1]}" >>"$times"
         fi
@@ -51,11 +70,7 @@ collect() {
 # Uncaptured output would bypass the list.
 unset RUST_TEST_NOCAPTURE
 status=0
-"${cargo[@]}" test --features internals "${settings[@]}" --no-fail-fast "$@" -- --show-output | collect || status=$?
-if [[ -s $deferred ]]; then
-    printf 'the simulations of these programs were not run:\n%s\n' "$(<"$deferred")" >&2
-    status=1
-fi
+run "$@" | collect || status=$?
 
 # Prints up to twenty lines of the form "SECONDS NAME".
 show_times() {

@@ -3,21 +3,16 @@
 # Runs the tests of tests/suite side by side, one process each, and any other binary whole.
 # A cluster's ports are free while its nodes restart, so each test gets its own network namespace.
 # From the environment: TEST_JOBS (tests at once), TEST_LIST (a file that selects among the suite's).
-# If TEST_DEFERRED names a file, the other binaries skip the tests of tests/simulations.txt and are
-# listed in that file. Those tests then run beside the suite, which leaves the CPUs partly idle.
+# TEST_BESIDE names a program that runs at idle priority beside the suite, which leaves the CPUs partly idle.
+# That makes a full run, which leaves out the tests of tests/suite/long.txt unless TEST_LONG is set.
 set -euo pipefail
 
 patterns() { sed -E '/^(#|$)/d' "$1"; }
-mapfile -t simulations < <(patterns tests/simulations.txt)
 
 if [[ ${1##*/} != suite-* ]]; then
     # Documentation tests are built elsewhere, and take no options.
     [[ $1 == */deps/* ]] || exec "$@"
     binary=${1##*/} status=0
-    if [[ -n ${TEST_DEFERRED:-} ]]; then
-        echo "$1" >>"$TEST_DEFERRED"
-        set -- "$@" "${simulations[@]/#/--skip=}"
-    fi
     # On a stable toolchain, libtest reports times only under RUSTC_BOOTSTRAP.
     RUSTC_BOOTSTRAP=1 "$@" -Z unstable-options --report-time || status=$?
     ((SECONDS == 0)) || echo "phase: $SECONDS tests of ${binary%-*}"
@@ -30,7 +25,7 @@ if ((EUID != 0)); then
     # The inner namespace gives up root again, so that the tests that need it still skip.
     isolated=(unshare --map-root-user --net "${loopback[@]}" unshare "--map-user=$EUID" "--map-group=$(id -g)")
 fi
-jobs=${TEST_JOBS:-$(($(nproc) / 2 + 2))}
+jobs=${TEST_JOBS:-$(($(nproc) / 2 + 5))}
 # Several processes must not rewrite one file of expectations.
 if ((jobs == 1)) || [[ -n ${UPDATE_EXPECT:-} ]]; then
     jobs=1 isolated=(env)
@@ -41,8 +36,8 @@ fi
 
 export suite=$1 logs
 logs=$(mktemp -d)
-simulating=
-trap '[[ -z $simulating ]] || kill -- "-$simulating"; rm -rf "$logs"' EXIT
+beside=
+trap '[[ -z $beside ]] || kill -- "-$beside"; rm -rf "$logs"' EXIT
 
 # run_one [PREFIX...] TEST: leaves its output in TEST.ok or TEST.FAILED.
 run_one() {
@@ -55,7 +50,7 @@ run_one() {
 export -f run_one
 
 known=$("$suite" --list)
-for list in tests/suite/{quick,alone}.txt ${TEST_LIST:+"$TEST_LIST"}; do
+for list in tests/suite/{quick,alone,long}.txt ${TEST_LIST:+"$TEST_LIST"}; do
     listed=$(patterns "$list")
     while IFS= read -r pattern; do
         grep -Eq -e "$pattern" <<<"$known" || { echo "$list: $pattern matches no test" >&2 && exit 1; }
@@ -65,24 +60,23 @@ done
 selected=.
 [[ -z ${TEST_LIST:-} ]] || selected=$(patterns "$TEST_LIST")
 "$@" --list | sed -n 's/: test$//p' >"$logs/listed"
-grep -E -e "$selected" "$logs/listed" >"$logs/all" || (($? == 1))
+left_out='^$'
+[[ -n ${TEST_LONG:-} || -z ${TEST_BESIDE:-} ]] || left_out=$(patterns tests/suite/long.txt)
+grep -E -e "$selected" "$logs/listed" | grep -Ev -e "$left_out" >"$logs/all" || (($? == 1))
 alone=$(patterns tests/suite/alone.txt)
 grep -Ev -e "$alone" "$logs/all" >"$logs/shared" || (($? == 1))
 grep -E -e "$alone" "$logs/all" >"$logs/alone" || (($? == 1))
 shopt -s nullglob
 
-# start_simulations [ARGUMENT...]: starts the deferred tests at the lowest priority that is allowed.
-start_simulations() {
-    local low_priority=(chrt --idle 0)
+if [[ -n ${TEST_BESIDE:-} ]]; then
+    low_priority=(chrt --idle 0)
     "${low_priority[@]}" true 2>/dev/null || low_priority=(nice -n 19)
     # Job control gives the job a process group, by which an interrupted run ends it.
     set -m
-    "${low_priority[@]}" xargs --arg-file="$TEST_DEFERRED" --delimiter='\n' -I{} \
-        env {} "$@" "${simulations[@]}" >"$logs/simulations" 2>&1 </dev/null &
-    simulating=$!
+    "${low_priority[@]}" "$TEST_BESIDE" >"$logs/beside" 2>&1 </dev/null &
+    beside=$!
     set +m
-}
-[[ -z ${TEST_DEFERRED:-} ]] || ((jobs == 1)) || start_simulations "${@:2}"
+fi
 
 echo "running $(wc -l <"$logs/shared") tests, $jobs at a time"
 xargs --no-run-if-empty --max-args=1 --max-procs="$jobs" \
@@ -90,20 +84,19 @@ xargs --no-run-if-empty --max-args=1 --max-procs="$jobs" \
 shared_s=$SECONDS
 echo "phase: $shared_s suite, $jobs at a time"
 
-simulations_status=0
-if [[ -n ${TEST_DEFERRED:-} ]]; then
-    [[ -n $simulating ]] || start_simulations "${@:2}"
-    wait "$simulating" || simulations_status=$?
-    simulating=
-    : >"$TEST_DEFERRED"
-    cat "$logs/simulations"
-    echo "phase: $((SECONDS - shared_s)) waiting for the simulations"
-fi
-
 alone_from_s=$SECONDS
 echo "running $(wc -l <"$logs/alone") tests alone"
 while IFS= read -r test; do run_one "$test"; done <"$logs/alone"
 echo "phase: $((SECONDS - alone_from_s)) suite, alone"
+
+beside_status=0
+if [[ -n $beside ]]; then
+    waiting_from_s=$SECONDS
+    wait "$beside" || beside_status=$?
+    beside=
+    cat "$logs/beside"
+    echo "phase: $((SECONDS - waiting_from_s)) waiting for the tests that only compute"
+fi
 
 # In libtest's format, from which scripts/test.sh collects the skips.
 passed=("$logs"/*.ok) failed=("$logs"/*.FAILED)
@@ -115,4 +108,4 @@ done
 total=$(wc -l <"$logs/all")
 echo "test result: $((total - ${#failed[@]})) passed; ${#failed[@]} failed; in $SECONDS s"
 for log in "${failed[@]}"; do cat "$log" >&2; done
-((${#failed[@]} == 0 && ${#passed[@]} == total && simulations_status == 0))
+((${#failed[@]} == 0 && ${#passed[@]} == total && beside_status == 0))

@@ -7,25 +7,17 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-read -ra cargo <<<"${CARGO:-cargo}"
-# Beyond the number of code generation units, rustc merges modules by size. An edit would then
-# regroup modules that did not change, and compile them again.
-settings=(
-    --features internals
-    --config profile.dev.package.ackmark.opt-level=0
-    --config profile.dev.package.ackmark.codegen-units=4096
-)
+# shellcheck source=scripts/test_builds.sh
+source scripts/test_builds.sh
 
 case ${1-} in
 test)
-    mapfile -t skips < <(sed -E '/^(#|$)/d; s/^/--skip=/' tests/simulations.txt)
-    echo "The tests of tests/simulations.txt are skipped; scripts/test.sh --lib FILTER runs them." >&2
-    exec "${cargo[@]}" test "${settings[@]}" --lib -- "${skips[@]}" "${@:2}"
+    unoptimised test --lib -- "${@:2}"
     ;;
 build)
     # With an example among its targets, Cargo gives the dependencies the features that they have
     # in the tests. Without one, it would compile many of them again.
-    exec "${cargo[@]}" build "${settings[@]}" --bin ackmark --example step_partition
+    unoptimised build --bin ackmark --example step_partition
     ;;
 *)
     echo "usage: scripts/unoptimised.sh test [FILTER...] | build" >&2

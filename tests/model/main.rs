@@ -3,6 +3,7 @@
 
 mod exhaustive;
 mod simulation;
+mod storage;
 
 use std::io::Write;
 

@@ -20,6 +20,15 @@ fn run_first(seeds: u64, profile: Profile) -> Stats {
 }
 
 #[test]
+fn the_same_seed_gives_the_same_trace() {
+    for seed in [3, 8] {
+        let first = sim::replay(seed, Profile::Kip966, None);
+        assert!(first.trace.lines().count() > 1000, "{:?}", first.result);
+        assert_eq!(first, sim::replay(seed, Profile::Kip966, None));
+    }
+}
+
+#[test]
 fn kip966_keeps_its_promises_and_heals() {
     run(Profile::Kip966);
 }

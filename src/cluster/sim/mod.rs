@@ -54,11 +54,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 pub use options::{Options, Profile};
+#[cfg(any(test, feature = "internals"))]
+pub use scenarios::SEEDS_NEEDED;
 pub use stats::Stats;
+pub use stored::Defect;
 
 use invariants::Violation;
 use random::Streams;
-use stored::{Defect, StorageRun};
+use stored::StorageRun;
 use trace::Trace;
 use world::World;
 
@@ -124,6 +127,15 @@ pub fn run_seeds(
     in_parallel(seeds, |seed| {
         run(seed, profile, None, None, &mut Trace::default()).inspect(|_| progress(seed))
     })
+}
+
+/// Works like [`run_seeds`] for the profile `storage`, with `defect` injected.
+///
+/// # Errors
+/// The failure of the lowest failing seed.
+#[cfg(any(test, feature = "internals"))]
+pub fn run_on_storage(seeds: Range<u64>, defect: Option<Defect>) -> Result<Stats, Failure> {
+    in_parallel(seeds, |seed| run(seed, Profile::Storage, defect, None, &mut Trace::default()))
 }
 
 /// Calls `run_seed` for `seeds` on all cores until one fails. Returns the sum of the statistics, or

@@ -13,7 +13,7 @@ use crate::kafka::protocol::controller::{Compat, Quirks};
 use crate::kafka::types::{DurabilityMode, FetchPipeline, HwmGate, UncleanRecovery};
 
 /// The number of consecutive seeds within which every scenario of a profile must be reached.
-pub(super) const SEEDS_NEEDED: u64 = 300;
+pub const SEEDS_NEEDED: u64 = 300;
 
 /// Counts leaders that stayed leader across a leader epoch that they never saw. Such a leader must
 /// discard its followers' progress from the earlier epoch.

@@ -23,5 +23,6 @@ mod survivors;
 
 pub(super) use log::StoredLog;
 pub(super) use machine::{End, Machine};
-pub(super) use options::{Defect, StorageRun};
+pub use options::Defect;
+pub(super) use options::StorageRun;
 pub(super) use place::{LoopFiles, StoredPlace};

@@ -21,7 +21,7 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// A deliberate bug, to show that the simulation finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Defect {
+pub enum Defect {
     /// A log creates its files only at its first append, even if it is restarted (emptied to begin
     /// at another offset) before that.
     FilesAtFirstAppend,

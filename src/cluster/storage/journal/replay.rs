@@ -19,9 +19,9 @@ use crate::cluster::storage::{Preparer, StorageError};
 use crate::config::node::LogConfig;
 use crate::kafka::types::TopicPartition;
 
-/// The bytes of batches that a journal's replay buffers before it writes them to their logs. Tests
-/// use a smaller value, because their journals are far smaller.
-const HELD_BYTES_MAX: usize = if cfg!(test) { 8 << 10 } else { 16 << 20 };
+/// The bytes of batches that a journal's replay buffers before it writes them to their logs. The
+/// tests' builds use a smaller value, because their journals are far smaller.
+const HELD_BYTES_MAX: usize = if cfg!(debug_assertions) { 8 << 10 } else { 16 << 20 };
 
 pub(in crate::cluster::storage) struct Replay<'a> {
     pub(in crate::cluster::storage) data_directory: &'a Path,
