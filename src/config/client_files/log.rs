@@ -4,6 +4,7 @@
 //! tab and `key = value`. The keys are in alphabetical order, except in some clients before Kafka
 //! 0.11. Log collectors may put a prefix before each line, or escape the block into one line.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};

@@ -208,7 +208,7 @@ pub(crate) fn judge(history: &[Entry], run: &Entry, options: &Options<'_>) -> Ju
             earlier.retain(|&before| matcher.compares(&metric.name, cell, before));
             figures.push(match earlier.is_empty() {
                 true => Row::not_judged(cell, metric, adapted::REASON.to_owned()),
-                false => row((run, cell), metric, &earlier, count, options),
+                false => row((run, cell), metric, &earlier, count),
             });
         }
     }
@@ -321,7 +321,6 @@ fn row(
     gated: &GatedMetric,
     earlier: &Earlier<'_>,
     metrics: usize,
-    options: &Options<'_>,
 ) -> Row {
     let (name, limit) = (gated.name.clone(), gated.limit);
     let mut level = MetricGate::new(Rules {

@@ -40,11 +40,6 @@ impl<T> Fact<T> {
     pub(crate) fn is_recorded(&self) -> bool {
         self.stored.as_ref().is_some_and(|stored| !stored.is_null())
     }
-
-    /// Returns the fact as it is stored, or null if it is absent.
-    pub(crate) fn to_json(&self) -> Value {
-        self.stored.clone().unwrap_or_default()
-    }
 }
 
 impl<T: DeserializeOwned> Fact<T> {
