@@ -122,6 +122,8 @@ mod tests {
                 // These series at 2,000 records/s have ended, as the upgrade guide says.
                 texts.remove("ci-replication").unwrap();
             }
+            // The CPU model's workload is no longer shipped, as the upgrade guide says.
+            texts.remove("model");
             for (name, text) in texts {
                 let parts = Input::shipped(&name).unwrap().parts(&[]).unwrap();
                 let kept: Vec<_> = parts.iter().flat_map(cells).collect();
