@@ -82,7 +82,7 @@ mod tests {
         let [web, kafka] = [0, 1].map(|index| all[index].0[0].clone());
         let identities = Identities::load(all.into(), provider().key_provider).unwrap();
         let presented = |authorities: &[&[u8]]| {
-            let schemes = [SignatureScheme::ECDSA_NISTP256_SHA256];
+            let schemes = [SignatureScheme::ECDSA_NISTP384_SHA384];
             identities.resolve(authorities, &schemes).unwrap().cert[0].clone()
         };
         let (_, parsed) = x509_parser::parse_x509_certificate(&kafka).unwrap();
