@@ -11,6 +11,11 @@ use std::io::Write;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Returns whether `make test-long` runs the tests. Only its seeds reach every scenario.
+fn is_long() -> bool {
+    std::env::var_os("TEST_LONG").is_some()
+}
+
 /// Tells whoever runs the tests what was covered, past the harness, which keeps what passing tests
 /// print to itself.
 fn report(text: &str) {

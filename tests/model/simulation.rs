@@ -1,14 +1,13 @@
-//! A few hundred seeds of the simulation on every test run; `make sim SEEDS=10000` runs more. A
+//! The first seeds of the simulation; `make test-long` and `make sim SEEDS=10000` run more. A
 //! failing seed is printed with the command that replays it.
 
-use ackmark::internals::sim::{self, Profile, Stats};
+use ackmark::internals::sim::{self, Profile, SEEDS_NEEDED, Stats};
 
-use super::report;
-
-const SEEDS: u64 = 300;
+use super::{is_long, report};
 
 fn run(profile: Profile) {
-    let unreached = run_first(SEEDS, profile).unreached(profile, SEEDS);
+    let seeds = if is_long() { SEEDS_NEEDED } else { SEEDS_NEEDED / 3 };
+    let unreached = run_first(seeds, profile).unreached(profile, seeds);
     assert!(unreached.is_empty(), "never reached: {unreached:?}");
 }
 

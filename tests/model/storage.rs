@@ -4,6 +4,8 @@ use ackmark::internals::sim::{
     Defect, Failure, Profile, SEEDS_NEEDED, Stats, replay, run_on_storage, run_seeds,
 };
 
+use super::is_long;
+
 #[test]
 fn the_same_seed_gives_the_same_trace_on_real_storage() {
     for seed in [3, 8] {
@@ -13,18 +15,23 @@ fn the_same_seed_gives_the_same_trace_on_real_storage() {
     }
 }
 
+/// Runs `seeds` seeds, which must reach every scenario, or in `make test` the first third of them.
+fn run(profile: Profile, seeds: u64) {
+    let seeds = if is_long() { seeds } else { seeds / 3 };
+    let stats = run_seeds(0..seeds, profile, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));
+    if is_long() {
+        assert_eq!(stats.unreached(profile, SEEDS_NEEDED), [""; 0], "{stats}");
+    }
+}
+
 #[test]
 fn real_storage_keeps_the_promises_and_reaches_every_scenario() {
-    let stats =
-        run_seeds(0..60, Profile::Storage, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));
-    assert_eq!(stats.unreached(Profile::Storage, SEEDS_NEEDED), [""; 0], "{stats}");
+    run(Profile::Storage, 60);
 }
 
 #[test]
 fn the_fast_preset_keeps_the_promises_and_reaches_every_scenario() {
-    let stats =
-        run_seeds(0..40, Profile::Fast, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));
-    assert_eq!(stats.unreached(Profile::Fast, SEEDS_NEEDED), [""; 0], "{stats}");
+    run(Profile::Fast, 40);
 }
 
 /// In this run a broker starts on a full disk, loses its replicas and so never opens a log.

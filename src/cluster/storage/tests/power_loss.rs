@@ -263,7 +263,8 @@ impl History {
 }
 
 fn seeds() -> Range<u64> {
-    0..std::env::var("STORAGE_SEEDS").map_or(2, |seeds| seeds.parse().unwrap())
+    let usual = if std::env::var_os("TEST_LONG").is_some() { 2 } else { 1 };
+    0..std::env::var("STORAGE_SEEDS").map_or(usual, |seeds| seeds.parse().unwrap())
 }
 
 fn run(mode: DurabilityMode, layout: LogLayout) {
