@@ -145,6 +145,7 @@ Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, wo
 were lost, duplicated or reordered; 130 interrupted, with partial results.";
 
 #[derive(Debug, Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process parses one command")]
 enum Command {
     Survey(survey::SurveyArguments),
     IsrCost(isr_cost::IsrCostArguments),

@@ -48,7 +48,7 @@ fn on_storage(seed: u64, defect: Option<Defect>) -> Result<Stats, Failure> {
 /// it.
 fn first_failure(defect: Defect) -> Failure {
     let failure = run_on_storage(0..300, Some(defect)).expect_err("no seed found the defect");
-    println!("{defect:?}, seed {}: {}: {}", failure.seed, failure.invariant, failure.what);
+    eprintln!("{defect:?}, seed {}: {}: {}", failure.seed, failure.invariant, failure.what);
     assert_eq!(on_storage(failure.seed, None).err(), None);
     failure
 }

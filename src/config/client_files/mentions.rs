@@ -55,7 +55,7 @@ pub(super) fn not_read(
     let mut places = BTreeMap::new();
     for Mention { key, value, origin } in mentions {
         let read = settings.get(key).filter(|setting| !setting.is_default());
-        if !read.is_some_and(|read| value.is_none_or(|value| value == read.value)) {
+        if read.is_none_or(|read| value.is_some_and(|value| value != read.value)) {
             places.entry(key).or_insert(origin);
         }
     }
