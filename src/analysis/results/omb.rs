@@ -61,7 +61,7 @@ fn of_cell(result: &RunResult, cell: &Cell) -> Result<Value, HistogramError> {
         "producersPerTopic": result.workload.load.get("producers").filter(|count| **count != 0).cloned()
             .or_else(|| cell.factors.connections.map(Value::from))
             .or_else(|| result.workload.load.get("connections").cloned()),
-        "consumersPerTopic": 1,
+        "consumersPerTopic": result.workload_of(cell).load.get("consumers").cloned().unwrap_or(json!(1)),
         "publishRate": by_repeat(|repeat| repeat.achieved_per_s),
         "publishErrorRate":
             by_repeat(|repeat| per_second(repeat, repeat.counts.failed_records)),
