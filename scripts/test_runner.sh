@@ -50,7 +50,7 @@ run_one() {
 export -f run_one
 
 known=$("$suite" --list)
-for list in tests/suite/{quick,alone,long}.txt ${TEST_LIST:+"$TEST_LIST"}; do
+for list in tests/suite/{quick,alone,last,long}.txt ${TEST_LIST:+"$TEST_LIST"}; do
     listed=$(patterns "$list")
     while IFS= read -r pattern; do
         grep -Eq -e "$pattern" <<<"$known" || { echo "$list: $pattern matches no test" >&2 && exit 1; }
@@ -63,8 +63,9 @@ selected=.
 left_out='^$'
 [[ -n ${TEST_LONG:-} || -z ${TEST_BESIDE:-} ]] || left_out=$(patterns tests/suite/long.txt)
 grep -E -e "$selected" "$logs/listed" | grep -Ev -e "$left_out" >"$logs/all" || (($? == 1))
-alone=$(patterns tests/suite/alone.txt)
-grep -Ev -e "$alone" "$logs/all" >"$logs/shared" || (($? == 1))
+alone=$(patterns tests/suite/alone.txt) last=$(patterns tests/suite/last.txt)
+grep -Ev -e "$alone" -e "$last" "$logs/all" >"$logs/shared" || (($? == 1))
+grep -E -e "$last" "$logs/all" >"$logs/last" || (($? == 1))
 grep -E -e "$alone" "$logs/all" >"$logs/alone" || (($? == 1))
 shopt -s nullglob
 
@@ -97,6 +98,11 @@ if [[ -n $beside ]]; then
     cat "$logs/beside"
     echo "phase: $((SECONDS - waiting_from_s)) waiting for the tests that only compute"
 fi
+
+last_from_s=$SECONDS
+echo "running $(wc -l <"$logs/last") tests on the idle machine"
+while IFS= read -r test; do run_one "$test"; done <"$logs/last"
+echo "phase: $((SECONDS - last_from_s)) suite, on the idle machine"
 
 # In libtest's format, from which scripts/test.sh collects the skips.
 passed=("$logs"/*.ok) failed=("$logs"/*.FAILED)
