@@ -488,10 +488,15 @@ fn is_running(pid: u32) -> bool {
 fn the_terminal_is_given_back_however_a_run_ends() {
     let interrupt = |pid| signal("INT", pid);
     let insist = |pid| {
+        // A frozen broker holds up the orderly end, which would otherwise race with the signals.
+        let broker = super::runs::broker(pid, 1);
+        signal("STOP", broker);
         until("the end", || {
             let _ = Command::new("sh").args(["-c", &format!("kill -INT {pid}")]).status();
             (!is_running(pid)).then_some(())
         });
+        // The broker may have ended with its parent.
+        let _ = Command::new("sh").args(["-c", &format!("kill -CONT {broker}")]).status();
     };
     let quit = |pid| signal("QUIT", pid);
     let hang_up = |pid| signal("HUP", pid);

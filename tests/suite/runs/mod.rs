@@ -137,7 +137,7 @@ fn signal(name: &str, pid: u32) {
 }
 
 /// The process id of `ackmark broker` number `id` among the children of `parent`.
-fn broker(parent: u32, id: usize) -> u32 {
+pub(crate) fn broker(parent: u32, id: usize) -> u32 {
     let children = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children"))
         .expect("the run is going on");
     let is_it = |pid: &&str| {
