@@ -8,8 +8,7 @@ use super::{Error, ErrorKind, Runner};
 use crate::analysis::results::schema::{RunResult, Warning};
 use crate::analysis::results::time;
 use crate::config::units::show_duration;
-use crate::studies::shared::request::{Options, Request};
-use crate::studies::shared::schedule::Step;
+use crate::studies::shared::request::{BUDGETS, Options, Request};
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::{questions, terminal_summary};
 use crate::studies::survey;
@@ -23,7 +22,7 @@ const DATA_DIRS_MAX: usize = 4;
 pub struct SurveyResult {
     survey: Survey,
     /// The name and the TOML text of each workload that the survey generated.
-    workloads: Vec<(&'static str, String)>,
+    workloads: Vec<(String, String)>,
     error: Option<Error>,
 }
 
@@ -41,7 +40,7 @@ impl Runner {
                 format!("survey budget {}: {problem}", show_duration(budget)),
             )
         };
-        if !survey::BUDGETS.contains(&budget) {
+        if !BUDGETS.contains(&budget) {
             return Err(refused("must be 10s to 2h"));
         }
         let count = self.data_dirs.len();
@@ -53,7 +52,6 @@ impl Runner {
         let request = Request {
             directories: self.data_dirs.clone(),
             budget,
-            steps: Step::within(budget),
             earlier: None,
             executable: self.executable.clone(),
             options: Options::default(),

@@ -1,7 +1,8 @@
 //! The commands that plan their own workloads, run them within a budget and give an answer.
 //!
-//! [`survey`] measures this machine's disks, [`drive`] puts a load on a running cluster, and
-//! [`isr_cost`] measures what two replication rules cost. [`shared`] has what they have in common.
+//! [`survey`] measures this machine's disks, [`verdict`] judges one load on them, [`drive`] puts a
+//! load on a running cluster, and [`isr_cost`] measures what two replication rules cost. [`shared`]
+//! has what they have in common.
 //!
 //! The comment on a threshold says whether it is derived, cited from a source, fitted to
 //! measurements, or a convention that no data chose. After changing a fitted one, rerun `make
@@ -13,3 +14,4 @@ pub(crate) mod shared;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
+pub(crate) mod verdict;

@@ -68,7 +68,7 @@ pub(crate) fn in_quadrature(one: f64, other: f64) -> f64 {
     (one * one + other * other).sqrt()
 }
 
-fn arithmetic_interval(values: &[f64]) -> Option<(f64, f64)> {
+pub(crate) fn arithmetic_interval(values: &[f64]) -> Option<(f64, f64)> {
     let count = values.len() as f64;
     let reach = t_95(count - 1.0)? * values.iter().std_dev() / count.sqrt();
     let mean = values.iter().mean();

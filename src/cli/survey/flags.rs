@@ -11,25 +11,27 @@ use super::producers::{Described, Inherited, ProducerFlags};
 use crate::cli::exit::Failure;
 use crate::cli::say;
 use crate::config::difference::Difference;
+use crate::config::setup::Setup;
+use crate::config::setup::producers::JAVA_LINGER;
 use crate::config::units::{self, Scalar, duration_from_str};
 pub(in crate::cli) use crate::config::units::{Rate, data_size as size, rate_with_unit as rate};
 use crate::config::workload::Client;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::capacity::Goal;
 use crate::studies::shared::need::{Need, RECORDS_PER_S_MIN};
-use crate::studies::shared::outage::{AWAY_MAX, AWAY_MIN};
 use crate::studies::shared::plan::Sizes;
 use crate::studies::shared::request::Options;
 use crate::studies::shared::settings;
 use crate::studies::shared::system::System;
-use crate::studies::shared::workloads::ALL_MODES;
+use crate::studies::shared::workloads::{ALL_MODES, mode_named};
+use crate::studies::survey::setup::{SIDES_MAX, Wishes};
 
 /// The record size in bytes from which `drive` accepts a load as low as one record per second. The
 /// usual minimum of ten may be too much for a running cluster with such records.
 const LARGE_RECORD_BYTES: f64 = 100_000.0;
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Verdict on one load")]
+#[command(next_help_heading = "The load, and a verdict on it")]
 #[group(args = ["need", "up_to", "p99", "end_to_end_p99", "durability", "partitions", "record_bytes"])]
 pub(in crate::cli) struct NeedFlags {
     /// Test whether this load is sustained in each --durability mode: bytes, bits or records per
@@ -47,20 +49,21 @@ pub(in crate::cli) struct NeedFlags {
     /// 10us to 4s
     #[arg(long, value_name = "TIME", value_parser = p99, requires = "need")]
     end_to_end_p99: Option<Duration>,
-    /// Durability modes to give a verdict on, separated by commas; O_DIRECT means direct-dsync.
-    /// Kafka has only page-cache and fsync [default: fsync] [default for Kafka: page-cache]
-    #[arg(long, value_name = "MODES", value_delimiter = ',')]
-    #[arg(ignore_case = true, requires = "need")]
+    /// Durability modes to compare or to give a verdict on, separated by commas; O_DIRECT means
+    /// direct-dsync. Kafka has only page-cache and fsync [default with --need: fsync] [default for
+    /// Kafka: page-cache]
+    #[arg(long, value_name = "MODES", value_delimiter = ',', ignore_case = true)]
     #[arg(value_parser = mode_parser())]
     durability: Vec<String>,
     /// Number of partitions that the load is spread over. Each of the three brokers has --shards
-    /// shards [default: one for each shard]
-    #[arg(long, value_name = "N", requires = "need")]
+    /// shards [default: 24, or one for each shard if that is more] [default for drive: one for each
+    /// broker]
+    #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
     partitions: Option<u32>,
     /// Size of a record's value, 32B to 1MiB; 1KB is 1,000 bytes
     #[arg(long, visible_alias = "record-size", value_name = "SIZE", default_value = "1KiB")]
-    #[arg(value_parser = record_bytes, requires = "need")]
+    #[arg(value_parser = record_bytes)]
     record_bytes: u32,
     #[command(flatten)]
     producers: ProducerFlags,
@@ -73,8 +76,7 @@ pub(super) struct TuningFlags {
     /// device]
     #[arg(long, value_name = "SIZE", value_parser = size)]
     max_write: Option<u64>,
-    /// Number of event loops (shards) of each broker, except in the measurement at light load
-    /// [default: by the cores]
+    /// Number of event loops (shards) of each broker [default: by the cores]
     #[arg(long, value_name = "N", conflicts_with = "rates_from")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     shards: Option<u8>,
@@ -82,9 +84,6 @@ pub(super) struct TuningFlags {
     #[arg(long, value_name = "N", conflicts_with = "rates_from")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
-    /// How long the followers are paused in the ISR measurement, 200ms to 5s [default: 200ms]
-    #[arg(long, value_name = "TIME", value_parser = outage, conflicts_with = "need")]
-    outage: Option<Duration>,
     /// Set a key of the generated workloads' cluster or load table, such as zone_rtt=2ms
     /// or linger=5ms; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
@@ -157,11 +156,12 @@ impl NeedFlags {
     ) -> Result<Options, Failure> {
         let producers =
             self.producers.describe(&mut settings, inherited).map_err(Failure::unusable)?;
+        let survey = if self.need.is_none() { self.wishes(&producers)? } else { Wishes::default() };
         let need = self.need(system, producers)?;
         need.iter().try_for_each(admit)?;
         let question = self.question().inspect(|question| say(question));
         let goal = need.as_ref().map_or(Ok(None), |need| self.goal(need))?;
-        Ok(Options { need, goal, settings, question, ..Options::default() })
+        Ok(Options { need, goal, survey, settings, question, ..Options::default() })
     }
 
     /// Returns the `--client` library if it describes `--command-config`. With `--producer-config`,
@@ -235,9 +235,32 @@ impl NeedFlags {
         !self.durability.is_empty()
     }
 
-    fn need(&self, system: System, producers: Described) -> Result<Option<Need>, Failure> {
-        let Described { acks, linger, mut setup } = producers;
-        setup.producers.has_java_defaults &= system.profile().has_own_brokers;
+    /// Returns the load and the sides of a survey without `--need`.
+    fn wishes(&self, producers: &Described) -> Result<Wishes, Failure> {
+        if self.durability.len() > SIDES_MAX {
+            let modes = self.durability.join(",");
+            return Err(Failure::unusable(format!(
+                "--durability {modes}: must be at most {SIDES_MAX} modes"
+            )));
+        }
+        let mut setup = producers.setup.clone();
+        let record_bytes = self.record_bytes(&mut setup) as u32;
+        setup.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
+        // A file that sets no linger describes producers with their library's default.
+        let linger = if setup.producers.has_file { JAVA_LINGER } else { Duration::ZERO };
+        Ok(Wishes {
+            only: Vec::new(),
+            modes: self.durability.iter().filter_map(|name| mode_named(name)).collect(),
+            partitions: self.partitions,
+            record_bytes,
+            linger: producers.linger.unwrap_or(linger),
+            setup,
+        })
+    }
+
+    /// Returns the mean size of a record, and adds a difference to `setup` if the user's producers
+    /// would refuse it.
+    fn record_bytes(&self, setup: &mut Setup) -> f64 {
         let samples = setup.producers.samples.as_ref();
         let record_bytes =
             samples.map_or(self.record_bytes.into(), |samples| samples.mean_bytes() as f64);
@@ -254,6 +277,13 @@ impl NeedFlags {
             );
             setup.differences.extend([Difference::new(key, cause, "use smaller records")]);
         }
+        record_bytes
+    }
+
+    fn need(&self, system: System, producers: Described) -> Result<Option<Need>, Failure> {
+        let Described { acks, linger, mut setup } = producers;
+        setup.producers.has_java_defaults &= system.profile().has_own_brokers;
+        let record_bytes = self.record_bytes(&mut setup);
         let bytes_per_s = match self.need {
             None => return Ok(None),
             Some(Wanted::Load(rate)) => rate.bytes_per_s("--need", record_bytes, system)?,
@@ -290,7 +320,6 @@ impl TuningFlags {
         Ok(Options {
             sizes: Sizes { shards: self.shards, driver_threads: self.driver_threads },
             write_bytes_max: self.max_write,
-            outage: self.outage.unwrap_or_default(),
             ..need.options(system, self.set.iter().cloned().collect(), inherited)?
         })
     }
@@ -341,11 +370,6 @@ fn p99(text: &str) -> Result<Duration, String> {
 
 pub(in crate::cli) fn record_bytes(text: &str) -> Result<u32, String> {
     units::size_in(32..=1 << 20)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
-}
-
-pub(in crate::cli) fn outage(text: &str) -> Result<Duration, String> {
-    let away = duration_from_str(text)?;
-    (AWAY_MIN..=AWAY_MAX).contains(&away).then_some(away).ok_or("must be 200ms to 5s".to_owned())
 }
 
 pub(in crate::cli) fn setting(text: &str) -> Result<(String, String), String> {

@@ -28,13 +28,11 @@ use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::harness::runner::reason::with_sources;
 use crate::studies::shared::need;
-use crate::studies::shared::request::{Options, Request, SurveyError, SurveyRun};
-use crate::studies::shared::schedule::Step;
+use crate::studies::shared::request::{BUDGETS, Options, Request, SurveyError, SurveyRun};
 use crate::studies::shared::stored::{self, Record};
-use crate::studies::shared::system::System;
 use crate::studies::shared::{questions, terminal_summary};
-use crate::studies::survey;
-use crate::studies::survey::BUDGETS;
+use crate::studies::survey::setup::Only;
+use crate::studies::{survey, verdict};
 
 /// The default of `--budget` with `--need max`.
 pub(super) const SEARCH_BUDGET: &str = "10m";
@@ -50,23 +48,23 @@ pub struct SurveyArguments {
     /// load generator stays on this machine
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
-    /// Time limit for the whole survey, 10s to 2h. With 10m or more, the survey also measures many
-    /// partitions and the steady state. The default is 10m with --need max
-    #[arg(long, value_name = "TIME", default_value = "4m", value_parser = budget)]
+    /// Time limit for the whole survey, 10s to 2h. The default is 10m with --need max
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = budget)]
     #[arg(default_value_if("need", "max", SEARCH_BUDGET))]
     budget: Duration,
     /// Directory for the HTML report (OUT/survey/TIME) and each workload's result
     /// (OUT/WORKLOAD/TIME)
     #[arg(long, value_name = "OUT", default_value = "results")]
     out: PathBuf,
-    /// Measure latency at the same rates as the earlier survey in this folder, so that the two can
-    /// be compared
+    /// Take the loads, the segment size, and the numbers of shards and producers from the earlier
+    /// survey in this folder
     #[arg(long, value_name = "SURVEY")]
     rates_from: Option<PathBuf>,
-    /// Spend the budget on these measurements only, separated by commas
+    /// Spend the budget on these parts only, separated by commas: the maximum, the lightest step,
+    /// the step nearest below half the maximum, the heaviest step, or one long run
     #[arg(long, value_name = "NAMES", value_delimiter = ',', ignore_case = true)]
     #[arg(conflicts_with = "need")]
-    only: Vec<Step>,
+    only: Vec<Only>,
     /// Print the plan without writing anything: CPUs per role, sizes, bytes and time
     #[arg(long, conflicts_with = "hosts")]
     dry_run: bool,
@@ -96,16 +94,19 @@ pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
     arguments.out = directories::for_results(&arguments.out)?;
     let journals = request.options.settings.get("journal_directory");
     directories::check_setting("journal_directory", journals)?;
+    let has_need = request.options.need.is_some();
     if arguments.dry_run {
         directories::check_out(&arguments.out, stored::NAME)?;
-        print(&survey::preview::preview(&request).map_err(failure)?)?;
+        let preview = if has_need { verdict::preview::preview } else { survey::preview::preview };
+        print(&preview(&request).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
     let _heartbeat = Heartbeat::start()?;
     journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
-    let measured = survey::run(&request, &interrupt, &say).map_err(failure)?;
+    let run = if has_need { verdict::run } else { survey::run };
+    let measured = run(&request, &interrupt, &say).map_err(failure)?;
     conclude(measured, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))
 }
 
@@ -188,13 +189,8 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         rates_from.as_ref().map(|path| Record::load(path).map(|record| (path.clone(), record)));
     let options = tuning.options(need, arguments.kafka.system, &arguments.waive.names)?;
     let hosts = host_file(arguments.hosts.as_deref(), directories)?;
-    let mut steps = Step::within(*budget);
-    // Skip the step that emulates network latency between zones if there already is some: between
-    // real hosts, or from a `zone_rtt` that applies to every measurement.
-    let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
-    steps.retain(|step| !has_distance || *step != Step::Distance);
-    steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);
     let mut options = Options { hosts, ..options };
+    options.survey.only.clone_from(only);
     arguments.kafka.apply(&mut options, need.has_durability())?;
     options.need.iter().try_for_each(flags::admit)?;
     Ok(Request {
@@ -203,14 +199,6 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
             None => directories.clone(),
         },
         budget: *budget,
-        steps: match (&options.need, only.is_empty()) {
-            (Some(need), _) if need.system == System::Kafka || options.goal.is_some() => {
-                vec![Step::Need]
-            }
-            (Some(_), _) => Step::OF_NEED.into(),
-            (None, true) => steps,
-            (None, false) => only.clone(),
-        },
         earlier: earlier.transpose().map_err(|error| Failure::usage(&error))?,
         executable: run::executable()?,
         options,

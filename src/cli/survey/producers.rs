@@ -1,5 +1,5 @@
-//! The flags that describe the producers of the load that `--need` tests. The flags override
-//! `--set`, which overrides a configuration file.
+//! The flags that describe the producers of a survey or of a verdict. The flags override `--set`,
+//! which overrides a configuration file.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,32 +21,36 @@ use crate::studies::shared::settings;
 
 #[derive(Debug, Args)]
 pub(super) struct ProducerFlags {
-    /// Number of independent producers, each with its own connections and batches [default for
-    /// Kafka: one for each of --driver-threads, or else enough for the load]
-    #[arg(long, value_name = "N", requires = "need")]
+    /// Number of independent producers, each with its own connections and batches [default: enough
+    /// for the load] [default for Kafka with --driver-threads: one for each thread]
+    #[arg(long, value_name = "N")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(PRODUCERS_MAX)))]
     producers: Option<u32>,
     /// Take the producers' settings from your application's log, or from its properties or YAML
     /// file; flags override them [default for drive: --command-config]
-    #[arg(long, value_name = "FILE", requires = "need")]
+    #[arg(long, value_name = "FILE")]
     pub(super) producer_config: Option<PathBuf>,
     /// Client id of the producer to use, if the log in --producer-config has producers with
     /// different settings
-    #[arg(long, value_name = "CLIENT_ID", requires = "need")]
+    #[arg(long, value_name = "CLIENT_ID")]
     logged_producer: Option<String>,
     /// Client library whose batching and defaults the producers imitate: java or librdkafka
     /// [default: by the file's keys, or else java]
-    #[arg(long, value_name = "LIBRARY", value_parser = client, requires = "need")]
+    #[arg(long, value_name = "LIBRARY", value_parser = client)]
     pub(super) client: Option<Client>,
     /// The producers' acks: 1 or all [default: all]
     #[arg(long, value_parser = read_acks, requires = "need", allow_negative_numbers = true)]
     acks: Option<&'static str>,
-    /// The producers' batch.size, 128B to 1MiB [default for Kafka: 16KiB]
-    #[arg(long, visible_alias = "batch-bytes", value_name = "SIZE", value_parser = batch_bytes, requires = "need")]
+    /// The producers' batch.size, 128B to 1MiB [default: 16KiB]
+    #[arg(long, visible_alias = "batch-bytes", value_name = "SIZE", value_parser = batch_bytes)]
     batch_size: Option<u64>,
-    /// The producers' linger.ms, such as 10ms [default for Kafka: 5ms]
-    #[arg(long, value_name = "TIME", value_parser = duration_from_str, requires = "need")]
+    /// The producers' linger.ms, such as 10ms [default: 0ms] [default with --need: 5ms]
+    #[arg(long, value_name = "TIME", value_parser = duration_from_str)]
     linger: Option<Duration>,
+    /// How records reach the partitions: by their keys, or one batch after another without keys
+    /// [default: keyed] [default for drive: sticky]
+    #[arg(long, value_name = "KIND", ignore_case = true)]
+    partitioner: Option<Spread>,
     /// The producers' compression.type: none, gzip, snappy, lz4 or zstd. --need counts uncompressed
     /// bytes
     #[arg(long, value_name = "CODEC", value_parser = read_codec, requires = "need")]
@@ -61,6 +65,12 @@ pub(super) struct ProducerFlags {
     client_id: Option<String>,
 }
 
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Spread {
+    Keyed,
+    Sticky,
+}
+
 /// What a command knows about the producers from flags other than `ProducerFlags`.
 #[derive(Default)]
 pub(in crate::cli) struct Inherited {
@@ -73,7 +83,7 @@ pub(in crate::cli) struct Inherited {
     pub(in crate::cli) waivers: Vec<String>,
 }
 
-/// The description of the producers for `--need`, after the flags and the files have been merged.
+/// The description of the producers, after the flags and the files have been merged.
 pub(super) struct Described {
     pub(super) acks: &'static str,
     pub(super) linger: Option<Duration>,
@@ -82,8 +92,7 @@ pub(super) struct Described {
 
 impl ProducerFlags {
     /// Merges the flags, `settings` and the files into a description of the producers.
-    /// `--batch-size` and `--linger` are also added to `settings`, since they apply to all
-    /// workloads of a survey.
+    /// `--batch-size`, `--linger` and `--partitioner` are also added to `settings`.
     pub(super) fn describe(
         &self,
         settings: &mut BTreeMap<String, String>,
@@ -93,6 +102,11 @@ impl ProducerFlags {
             self.batch_size.map(|bytes| ("batch_bytes".to_owned(), units::show_size(bytes))),
         );
         settings.extend(self.linger.map(|time| ("linger".to_owned(), units::show_duration(time))));
+        let partitioner = self.partitioner.map(|spread| match spread {
+            Spread::Keyed => "key-random",
+            Spread::Sticky => "sticky",
+        });
+        settings.extend(partitioner.map(|name| ("partitioner".to_owned(), name.to_owned())));
         let read = |path: &String| {
             read_samples(path).map_err(|why| format!("--payload-file {path}: {why}"))
         };

@@ -11,6 +11,7 @@ use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::runner::remote::SharedHosts;
+use crate::harness::runner::session::staircase::{Stairs, Workloads};
 use crate::harness::runner::session::{Method, Repeats};
 use crate::runtime::measure::environment::OtherWork;
 use crate::studies::shared::disk_probes::Device;
@@ -82,4 +83,5 @@ pub(crate) trait Machine {
     /// Checks that `workload` can run, without starting anything.
     fn check(&self, workload: &Workload) -> Result<()>;
     fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>>;
+    fn staircase(&self, workloads: Workloads) -> Result<Box<dyn Stairs>>;
 }

@@ -30,6 +30,7 @@ use crate::harness::machine::{aftermath, direct_io, drop_cached, owned_folder, w
 use crate::harness::runner::interference::Interference;
 use crate::harness::runner::remote::{self, SharedHosts};
 use crate::harness::runner::run::RunError;
+use crate::harness::runner::session::staircase::{Staircase, Stairs, Workloads};
 use crate::harness::runner::session::{Method, Repeats, Session};
 use crate::harness::runner::subject::{LaunchOptions, UnfitError};
 use crate::kafka::types::DurabilityMode;
@@ -330,5 +331,9 @@ impl Machine for RealMachine {
 
     fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>> {
         Ok(Box::new(Session::open(workload, self.launch.clone(), method, self.hosts())?))
+    }
+
+    fn staircase(&self, workloads: Workloads) -> Result<Box<dyn Stairs>> {
+        Ok(Box::new(Staircase::open(workloads, &self.launch, self.hosts())?))
     }
 }

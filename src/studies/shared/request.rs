@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use super::capacity::Goal;
+use super::cost::Shortage;
 use super::need::Need;
 use super::plan::Sizes;
 use super::probes::PROBE_BYTES_MIN;
-use super::schedule::Step;
 use super::stored::{Record, Survey};
 use super::summary::number;
 use crate::config::ConfigError;
@@ -18,8 +19,11 @@ use crate::harness::machine::scratch::ScratchError;
 use crate::harness::machine::space_watch::Crowded;
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::Jars;
-use crate::studies::survey::room;
+use crate::studies::survey::setup::Wishes;
 
+/// The allowed range of `--budget`.
+pub(crate) const BUDGETS: RangeInclusive<Duration> =
+    Duration::from_secs(10)..=Duration::from_secs(7_200);
 /// The default `--max-write`, in bytes per device. A 1 TB SSD is rated for about 2,400 times as
 /// much.
 pub(crate) const WRITE_BYTES_MAX: f64 = 250e9;
@@ -35,7 +39,6 @@ pub(crate) struct Request {
     /// holds the nodes' error output.
     pub(crate) directories: Vec<PathBuf>,
     pub(crate) budget: Duration,
-    pub(crate) steps: Vec<Step>,
     /// The path and the record of the earlier survey that `--rates-from` names.
     pub(crate) earlier: Option<(PathBuf, Record)>,
     pub(crate) executable: PathBuf,
@@ -52,8 +55,8 @@ pub(crate) struct Options {
     pub(crate) question: Option<String>,
     pub(crate) sizes: Sizes,
     pub(crate) write_bytes_max: Option<u64>,
-    /// The minimum time for which the followers are paused.
-    pub(crate) outage: Duration,
+    /// The load and the sides of a survey without `need`.
+    pub(crate) survey: Wishes,
     /// The keys of `[cluster]` and `[load]` that the user set.
     pub(crate) settings: BTreeMap<String, String>,
     /// Where the nodes run, if not on this machine.
@@ -88,7 +91,7 @@ pub(crate) enum SurveyError {
     #[error("{}: must be an existing directory", .0.display())]
     NoDirectory(PathBuf),
     #[error("this survey {0}: {advice}", advice = .0.advice())]
-    Room(room::Shortage),
+    Room(Shortage),
     #[error("{0}")]
     Unfit(String),
     #[error("{0}")]
@@ -103,7 +106,7 @@ pub(crate) enum SurveyError {
 pub(crate) struct SurveyRun {
     pub(crate) survey: Survey,
     /// The name and the TOML text of each workload that has a result.
-    pub(crate) workloads: Vec<(&'static str, String)>,
+    pub(crate) workloads: Vec<(String, String)>,
     pub(crate) error: Option<SurveyError>,
 }
 

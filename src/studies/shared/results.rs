@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::stored::{RECORD_FILE, Record};
 use super::system::System;
-use super::workloads::Part;
+use crate::studies::survey::experiment::STEPS_SUFFIX;
 
 impl Record {
     /// Returns the folders of the survey's latency results or, if `--only` left those out, of all
@@ -12,8 +12,11 @@ impl Record {
     pub(crate) fn latency_results(&self, path: &Path) -> Vec<PathBuf> {
         let is_latency = |name: &String| {
             let verdicts = System::ALL.map(|system| system.profile().workload_name);
-            let slices = [Part::Light, Part::Half].map(Part::name);
-            name.split('/').any(|part| verdicts.contains(&part) || slices.contains(&part))
+            // These are the latency workloads of earlier releases.
+            let slices = ["survey-light", "survey-half"];
+            name.split('/').any(|part| {
+                verdicts.contains(&part) || slices.contains(&part) || part.ends_with(STEPS_SUFFIX)
+            })
         };
         let has_latency = self.results.iter().any(is_latency);
         let chosen = self.results.iter().filter(|name| !has_latency || is_latency(name));

@@ -33,6 +33,7 @@ use crate::studies::drive::cluster::Cluster;
 use crate::studies::drive::harm::Sign;
 use crate::studies::drive::shares::Share;
 use crate::studies::drive::shares::whole::ShareFigures;
+use crate::studies::survey::experiment::Experiment;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -104,6 +105,9 @@ pub(crate) struct Record {
     /// The required load (`--need`); null if there was none.
     #[serde(default)]
     pub(crate) need: Option<Need>,
+    /// The load and the sides of a survey without `--need`. Earlier releases did not store them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) experiment: Option<Experiment>,
     /// The timing of the injected outage of the followers.
     #[serde(default)]
     pub(crate) outage: Option<Outage>,
@@ -208,6 +212,8 @@ pub(crate) enum Method {
     #[default]
     Slices,
     UnbrokenRuns,
+    /// From staircases of rising loads, in rounds.
+    Staircase,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -235,6 +241,7 @@ impl Record {
             settings: BTreeMap::new(),
             command: Vec::new(),
             need: None,
+            experiment: None,
             outage: None,
             timeline: None,
             write_back_s: Vec::new(),
@@ -348,7 +355,8 @@ impl Record {
     }
 
     pub(crate) fn record_bytes(&self) -> u32 {
-        self.need.as_ref().map_or(RECORD_BYTES as u32, |need| need.record_bytes)
+        let of_survey = self.experiment.as_ref().map(|experiment| experiment.record_bytes);
+        self.need.as_ref().map(|need| need.record_bytes).or(of_survey).unwrap_or(RECORD_BYTES as u32)
     }
 
     pub(crate) fn megabytes(&self, records: f64) -> f64 {
@@ -358,7 +366,8 @@ impl Record {
     pub(crate) fn partitions(&self) -> u32 {
         let default =
             self.cluster.as_ref().map_or(self.plan.partitions(), |cluster| cluster.brokers);
-        self.need.as_ref().and_then(|need| need.partitions).unwrap_or(default)
+        let of_survey = self.experiment.as_ref().map(|experiment| experiment.partitions);
+        self.need.as_ref().and_then(|need| need.partitions).or(of_survey).unwrap_or(default)
     }
 
     /// Returns the number of partitions that received records. In release 2afb42f6, a process with
@@ -419,7 +428,7 @@ impl Survey {
     }
 
     /// Hides the secrets that `--set` gave to Kafka's brokers, also in the texts of the `workloads`.
-    pub(crate) fn hide_secrets(&mut self, workloads: &mut [(&str, String)]) {
+    pub(crate) fn hide_secrets(&mut self, workloads: &mut [(String, String)]) {
         let words = self.record.command.iter_mut().filter(|word| word.contains(PROPERTIES_KEY));
         for text in words.chain(self.record.settings.get_mut(PROPERTIES_KEY)) {
             *text = secrets::masked(text);
@@ -446,7 +455,7 @@ impl Survey {
         out: &Path,
         time: &str,
         summary: &Summary,
-        workloads: &[(&str, String)],
+        workloads: &[(String, String)],
     ) -> Result<PathBuf, WriteError> {
         self.record.results.clear();
         for result in &self.results {

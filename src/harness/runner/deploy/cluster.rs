@@ -75,6 +75,8 @@ impl<'a> Run<'a> {
                 .inspect_err(|_| self.retire(&plan, &plan.folder))?,
         };
         standing.repeats = *standing.repeats.start()..=repeat;
+        // The top of a staircase takes over the cluster of its steps, whose cells are other ones.
+        standing.block = block.clone();
         let _confined = standing.system.seen().map(Cluster::confine_load_generator).transpose()?;
         let (between, clock_history) = (self.between(&standing)?, standing.clock_history.clone());
         let mut cells = BlockRun {

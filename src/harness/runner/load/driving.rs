@@ -49,7 +49,7 @@ const POISSON_DEVIATIONS: f64 = 5.0;
 impl BlockRun<'_, '_> {
     /// Completes `spec` for this block's cluster and this machine's CPUs, and returns it with the
     /// controls for one run of it.
-    fn complete_spec(&mut self, spec: &CellSpec) -> (CellSpec, Controls) {
+    pub(super) fn complete_spec(&mut self, spec: &CellSpec) -> (CellSpec, Controls) {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;

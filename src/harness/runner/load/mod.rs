@@ -10,6 +10,7 @@ pub mod member_hosts;
 pub(super) mod overload;
 pub(super) mod resting;
 mod saturation;
+mod shared_step;
 pub(super) mod slices;
 pub(super) mod steady;
 mod subscribers;

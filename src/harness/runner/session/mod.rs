@@ -1,6 +1,8 @@
 //! A run that is advanced one repeat at a time, so that the repeats of several workloads can
 //! be interleaved and their number can follow a time budget. Floors are not measured.
 
+pub(crate) mod staircase;
+
 use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};

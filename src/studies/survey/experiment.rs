@@ -1,0 +1,85 @@
+//! What `survey.json` stores of the experiment, beside the results of its workloads.
+
+use serde::{Deserialize, Serialize};
+
+use crate::config::workload::Preset;
+use crate::studies::shared::questions::mode_label;
+
+/// The ending of the name of the workload that has a side's steps.
+pub(crate) const STEPS_SUFFIX: &str = "-steps";
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Experiment {
+    /// The number of the topic's partitions.
+    pub(crate) partitions: u32,
+    /// The size of each record's value, in bytes.
+    pub(crate) record_bytes: u32,
+    /// The number of producers. On a step, half of them use `acks=1`.
+    pub(crate) producers: u32,
+    /// The size of the segments on all sides, in bytes.
+    pub(crate) segment_bytes: u64,
+    /// The number of finished rounds.
+    pub(crate) rounds: usize,
+    /// The settings that are compared. Each is compared with the one before it.
+    pub(crate) sides: Vec<Side>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Side {
+    /// The brokers' durability mode.
+    pub(crate) durability: String,
+    /// The brokers' preset.
+    pub(crate) preset: String,
+    /// The number of earlier sides with the same mode and preset.
+    pub(crate) copy: usize,
+    /// The load of each step, in bytes per second of both kinds of producer together.
+    pub(crate) loads_bytes_per_s: Vec<f64>,
+    /// The run at maximum throughput in each round.
+    pub(crate) maxima: Vec<Held>,
+}
+
+/// One run at maximum throughput.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Held {
+    /// The bytes of the acknowledged records' values.
+    pub(crate) bytes: f64,
+    /// The seconds from the first record until all were on the disks.
+    pub(crate) seconds: f64,
+    /// The part of `seconds` after the last acknowledgement, in which the page cache was written
+    /// back.
+    pub(crate) write_back_s: f64,
+}
+
+impl Held {
+    pub(crate) fn bytes_per_s(&self) -> f64 {
+        self.bytes / self.seconds
+    }
+}
+
+impl Side {
+    fn is_tuned(&self) -> bool {
+        self.preset != Preset::Default.name()
+    }
+
+    /// Returns the side's name in reports, such as `O_DIRECT fast`.
+    pub(crate) fn label(&self) -> String {
+        self.words(mode_label(&self.durability)).join(" ")
+    }
+
+    pub(crate) fn steps_name(&self) -> String {
+        format!("survey-{}{STEPS_SUFFIX}", self.words(&self.durability).join("-"))
+    }
+
+    pub(crate) fn maximum_name(&self) -> String {
+        format!("survey-{}-maximum", self.words(&self.durability).join("-"))
+    }
+
+    fn words(&self, mode: &str) -> Vec<String> {
+        let preset = self.is_tuned().then(|| self.preset.clone());
+        let copy = (self.copy > 0).then(|| (self.copy + 1).to_string());
+        [mode.to_owned()].into_iter().chain(preset).chain(copy).collect()
+    }
+}
