@@ -110,7 +110,7 @@ keys! {
         /// faults always gets at least one.
         subscriptions: usize = key(1, count(0..=1024));
         /// The number of connections to each leader among which a subscription divides that
-        /// leader's partitions, as so many consumers would.
+        /// leader's partitions, as that number of consumers would.
         consumers: usize = key(1, count(1..=CONSUMERS_MAX));
         /// The size of a backlog that builds up and is then read from disk with a cold page cache;
         /// 0 for none.
