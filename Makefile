@@ -6,7 +6,7 @@ DATA ?= .
 # Where results go: OUT/NAME/TIME.
 OUT ?= results
 # The time limit of a survey.
-BUDGET ?= 4m
+BUDGET ?= 5m
 
 # The random seed of `make torture` and `make calibrate`.
 SEED ?= 1
@@ -62,10 +62,9 @@ list_targets = awk -v only='$1' \
 ## Start here
 .PHONY: run quick build build-unoptimised unit test-quick test test-long help help-all
 
-# run the default workload (under two minutes), survey this machine (BUDGET=4m), then run isr-cost (6m)
+# survey this machine (BUDGET=5m), then run isr-cost (6m)
 run: build
-	@echo "First the default workload, in under two minutes; then a survey of $(BUDGET); then isr-cost, in six minutes."
-	$(ACKMARK) run --data "$(DATA)" --out "$(OUT)"
+	@echo "First a survey of $(BUDGET); then isr-cost, in six minutes."
 	$(ACKMARK) survey "$(DATA)" --budget "$(BUDGET)" --out "$(OUT)"
 	$(ACKMARK) isr-cost "$(DATA)" --out "$(OUT)"
 

@@ -9,7 +9,7 @@ CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 export CARGO_TARGET_DIR
 cargo=${CARGO:-cargo}
 url=${URL:-file://$PWD}
-budget=${BUDGET:-240}
+budget=${BUDGET:-300}
 package_bytes_max=$((3 << 20))
 work=$(mktemp -d)
 empty=$(mktemp -d "$(realpath "${DATA:-.}")/ackmark-run-install.XXXXXX")

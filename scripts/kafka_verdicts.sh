@@ -37,4 +37,5 @@ done
 verdict survey-cluster drive --bootstrap "$bootstrap" --budget 16s
 end_jobs
 
-verdict survey-kafka survey "$work" --system kafka --kafka "$jars" --budget 30s --set level_window=0s
+verdict survey-kafka survey "$work" --system kafka --kafka "$jars" --budget 30s --partitions 3 \
+    --set level_window=0s

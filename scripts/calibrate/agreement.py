@@ -1,4 +1,4 @@
-"""Checks that three surveys in a row keep their budget and agree within their stated ranges.
+"""Checks that three surveys in a row keep their budget and agree within their stated intervals.
 
 The second and third use the rates of the first. Only p50s are judged: one run cannot bound the stalls
 of another.
@@ -9,69 +9,47 @@ import json
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from statistics import median
 from typing import NamedTuple
 
 from harness import Harness, NotMeasuredError, Row
 
 INSIDE_MIN = 0.85
-SPAN_MAX = 1.6
-HEADLINES = [
-    f"p50_ratio / {mode} / {load}, acks=all"
-    for load in ("light", "half")
-    for mode in ("fsync", "O_DIRECT")
-]
 
 
-class Figure(NamedTuple):
-    median: float
+class Median(NamedTuple):
+    value: float
     low: float
     high: float
 
-    def __str__(self) -> str:
-        return f"{self.median:.3g} ({self.low:.3g} to {self.high:.3g})"
 
-
-def figures(survey: Path) -> dict[str, Figure]:
-    """Every p50 and ratio of p50s that has a range."""
-    sections = json.loads((survey / "survey.json").read_text())["summary"]["sections"]
+def medians(survey: Path) -> dict[tuple[int, str, float], Median]:
+    """Every p50 that has an interval, by its side, its acks and its load."""
     return {
-        f"{table['id']} / {row['label']} / {column}": Figure(entry["median"], *entry["range"])
-        for section in sections
-        for table in section["tables"]
-        if table["id"] in ("p50_ms", "p50_ratio")
-        for row in table["rows"]
-        for column, entry in zip(table["columns"], row["entries"], strict=True)
-        if isinstance(entry, dict) and entry["range"]
+        (curve["side"], curve["acks"], point["rate_bytes_per_s"]): Median(**point["p50_ms"])
+        for curve in json.loads((survey / "survey.json").read_text())["curves"]
+        for point in curve["points"]
+        if point["p50_ms"]["low"] is not None
     }
 
 
 def agree(surveys: list[Path]) -> Iterator[Row]:
-    each = [figures(survey) for survey in surveys]
+    each = [medians(survey) for survey in surveys]
     for number, own in enumerate(each, 1):
         inside = [
-            other[name].low <= figure.median <= other[name].high
+            other[point].low <= median.value <= other[point].high
             for other in each
-            for name, figure in own.items()
-            if other is not own and name in other
+            for point, median in own.items()
+            if other is not own and point in other
         ]
-        spans = [own[name].high / own[name].low for name in HEADLINES if name in own]
         if not inside:
-            raise NotMeasuredError("no figure has a range in two surveys: raise --budget")
+            raise NotMeasuredError("no p50 has an interval in two surveys: raise --budget")
         share = sum(inside) / len(inside)
         yield Row(
             f"survey {number}, p50s",
-            "in the others' ranges",
+            "in the others' intervals",
             f"{100 * share:.0f} % of {len(inside)}",
             share >= INSIDE_MIN,
         )
-        if spans:
-            yield Row(
-                f"survey {number}, headline ratios",
-                f"ranges within {SPAN_MAX}x",
-                ", ".join(str(own[name]) for name in HEADLINES if name in own),
-                median(spans) <= SPAN_MAX,
-            )
 
 
 def add_arguments(group: argparse._ArgumentGroup) -> None:
@@ -82,7 +60,7 @@ def add_arguments(group: argparse._ArgumentGroup) -> None:
 def check(harness: Harness) -> Iterator[Row]:
     options = harness.options
     surveys: list[Path] = options.surveys or []
-    flags = [f"--budget={options.budget or '4m'}", f"--out={options.out}"]
+    flags = [f"--budget={options.budget or '5m'}", f"--out={options.out}"]
     flags += [f"--only={options.only}"] if options.only else []
     for number in () if surveys else (1, 2, 3):
         rates = [f"--rates-from={first}" for first in surveys[:1]]

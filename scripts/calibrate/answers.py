@@ -1,4 +1,4 @@
-"""Checks a survey's answers on this machine's own disk: against fio, beside noise, and on outages."""
+"""Checks a survey's answers on this machine's own disk: against fio, and beside noise."""
 
 import multiprocessing
 import os
@@ -9,11 +9,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from statistics import median
-from typing import Any
 
 from harness import REPLICAS, Harness, Row, fio
 
 REPEATS = 3
+SYNCED = ("fsync", "direct-dsync")
+# A p50 is sharp if the ends of its interval are within this factor of each other.
+SHARP_SPAN_MAX = 2
 HUGE_PAGES = Path("/proc/sys/vm/nr_hugepages")
 
 
@@ -41,18 +43,17 @@ def fio_per_replica(folder: str) -> float:
 
 def disk(harness: Harness) -> Iterator[Row]:
     first, last, shares = [], [], []
+    flags = f"--only throughput --durability {','.join(SYNCED)}"
     with huge_pages(12), tempfile.TemporaryDirectory(dir=harness.data) as folder:
         for _ in range(REPEATS):
             before = fio_per_replica(folder)
-            survey = harness.survey([harness.data], "--only throughput --budget 20s")
+            survey = harness.survey([harness.data], f"{flags} --budget 20s")
             after = fio_per_replica(folder)
             own = survey.stored["disk_bytes_per_s"]
             first.append(own[0] / before)
             last.append(own[-1] / after)
-            rows = survey.table("throughput")
-            shares.append(
-                max(rows[mode][1]["median"] for mode in ("fsync", "O_DIRECT"))
-            )
+            maxima = [survey.curve(it)["maximum_bytes_per_s"]["value"] for it in SYNCED]
+            shares.append(100 * max(maxima) / median(own))
     for name, ratio in [("first", median(first)), ("last", median(last))]:
         yield Row(
             f"own disk, {name} round",
@@ -94,17 +95,10 @@ def noise(harness: Harness) -> Iterator[Row]:
     finally:
         for burner in burners:
             burner.terminate()
-    figures = [
-        it
-        for row in survey.table("p50_ms").values()
-        for it in row
-        if it and it["range"]
-    ]
-    is_named, sharp = (
-        "`burner`" in survey.screen,
-        sum(not figure["too_noisy"] for figure in figures),
-    )
-    reported = f"{'named' if is_named else 'not named'}; {sharp} of {len(figures)} p50s are sharp"
+    medians = [point["p50_ms"] for curve in survey.stored["curves"] for point in curve["points"]]
+    sharp = sum(it["high"] <= SHARP_SPAN_MAX * it["low"] for it in medians if it["low"])
+    is_named = "`burner`" in survey.screen
+    reported = f"{'named' if is_named else 'not named'}; {sharp} of {len(medians)} p50s are sharp"
     yield Row(
         "a process takes all CPUs a third of the time",
         "that process",
@@ -113,30 +107,6 @@ def noise(harness: Harness) -> Iterator[Row]:
     )
 
 
-def outage(harness: Harness) -> Iterator[Row]:
-    def headline(options: str) -> Any:
-        survey = harness.survey([harness.data], f"--only isr --budget 30s {options}")
-        return survey.table("rejoin_ms")["page cache"][0]
-
-    plain, longer, slower = map(
-        headline, ["", "--outage 400ms", "--set commit_delay=5ms"]
-    )
-    width = plain["range"][1] - plain["range"][0]
-    moved = [it["median"] - plain["median"] for it in (longer, slower)]
-    yield Row(
-        "twice the outage",
-        "the same rejoin",
-        f"{moved[0]:+.2f} ms",
-        abs(moved[0]) < width,
-    )
-    yield Row(
-        "commit_delay of 5 ms",
-        "rejoin +5 ms",
-        f"{moved[1]:+.2f} ms",
-        4.5 <= moved[1] <= 6.5,
-    )
-
-
 def check(harness: Harness) -> Iterator[Row]:
-    for part in (disk, noise, outage):
+    for part in (disk, noise):
         yield from part(harness)

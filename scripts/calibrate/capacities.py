@@ -5,13 +5,13 @@ from contextlib import suppress
 from dataclasses import replace
 
 import kafka
-from harness import REPLICAS, Harness, NotMeasuredError, Row, Survey
+from harness import FULL_BATCHES, REPLICAS, Harness, NotMeasuredError, Row, Survey
 from medium import Behaviour
 from rig import drive
 
 SHARE_MIN, SHARE_MAX = 0.8, 1.05
 # Large batches keep the rig's own CPU time and the padding of each sync small.
-ON_RIG = "--need max --set linger=40ms"
+ON_RIG = f"--need max {FULL_BATCHES} --set linger=40ms"
 # A quota also counts the headers of requests, which full batches keep within 2 %.
 ON_KAFKA = "--need max --up-to 8MB/s --p99 2s --producers 1 --linger 50ms"
 # Plain runs try these shares of the bandwidth. Beyond it, memory would hide the backlog for minutes.

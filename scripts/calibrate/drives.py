@@ -49,9 +49,8 @@ def slowdowns(harness: Harness) -> Iterator[Row]:
         ),
     ]:
         with drive(behaviour) as mount:
-            found = harness.survey([mount], "--only throughput --budget 20s").stored[
-                "summary"
-            ]["slowdown"]
+            survey = harness.survey([mount], "--only throughput --durability O_DIRECT --budget 20s")
+        found = survey.stored["summary"]["slowdown"]
         loss = 1 - found["to_bytes_per_s"] / found["from_bytes_per_s"] if found else 0.0
         truth, reported = (
             f"loses {100 * share:.0f} %" if share else "no loss"

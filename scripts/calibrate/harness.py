@@ -15,6 +15,8 @@ from random import Random
 from typing import Any, NamedTuple
 
 REPLICAS = 3
+# A load whose batches fill, so that the padding of its syncs takes little of a disk's bandwidth.
+FULL_BATCHES = "--partitions 3 --partitioner sticky"
 
 
 class NotMeasuredError(Exception):
@@ -52,6 +54,21 @@ class Survey(NamedTuple):
             if table["id"] == name
         )
         return {row["label"]: row["entries"] for row in found["rows"]}
+
+    def curve(self, durability: str) -> Any:
+        """The curve of acks=all on the first side with this mode."""
+        return next(
+            curve
+            for curve in self.stored["curves"]
+            if (curve["durability"], curve["acks"]) == (durability, "all")
+        )
+
+    def lightest_ms(self, durability: str, percentile: str) -> float:
+        """The "p50" or the "p99" of acks=all on the lightest step."""
+        points = self.curve(durability)["points"]
+        if not points or not points[0][f"{percentile}_ms"]:
+            raise NotMeasuredError(f"the survey has no {percentile} of {durability}; raise --budget")
+        return float(points[0][f"{percentile}_ms"]["value"])
 
     def shown(self, pattern: str) -> float:
         """The figure that stands on the screen in place of the # in `pattern`."""

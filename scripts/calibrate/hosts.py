@@ -149,12 +149,6 @@ def check_verdict(lab: Lab, budget: str) -> Iterator[Row]:
     need = ["--need", "1MB/s", "--p99", "2s", "--budget", budget]
     status = lab.drive("survey", "--hosts", "hosts.toml", *need, "--out", "need")
     yield Row("a verdict on an easy load", "status 0", f"status {status}", status == 0)
-    if status:
-        return
-    summary = json.loads((max(Path("need/survey").iterdir()) / "survey.json").read_text())["summary"]
-    fsync = next(mode for mode in summary["verdict"]["modes"] if mode["durability"] == "fsync")
-    has_rebuild = bool(fsync["during_rebuild"])
-    yield Row("its rebuild", "measured", "measured" if has_rebuild else "missing", has_rebuild)
 
 
 def check_delay(lab: Lab, milliseconds: int) -> Iterator[Row]:

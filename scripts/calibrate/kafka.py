@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 import rig
-from harness import REPLICAS, Harness, Row, Survey
+from harness import FULL_BATCHES, REPLICAS, Harness, Row, Survey
 from medium import Behaviour
 
 JARS = "target/kafka"
@@ -107,7 +107,7 @@ def check_survey(harness: Harness) -> Iterator[Row]:
     for truth, factor in LOADS.items():
         load = f"--need {factor * megabytes / REPLICAS:.1f}MB/s"
         with rig.drive(Behaviour(1e6 * megabytes)) as mount:
-            survey = harness.survey([mount], f"{kafka} {load}")
+            survey = harness.survey([mount], f"{kafka} {FULL_BATCHES} {load}")
         yield judged(f"drive of {megabytes} MB/s, `{load}`", survey, truth)
 
 

@@ -8,7 +8,8 @@ from harness import Harness, Row, Survey
 from medium import Behaviour
 from rig import IS_V2, drive, in_group, memory_drive, new_group, own_group, whole_device
 
-FLAT_OUT = "--only throughput --budget 20s"
+MAXIMA = "--only throughput --durability page-cache,fsync,O_DIRECT"
+FLAT_OUT = f"{MAXIMA} --budget 20s"
 SYNCED = ["fsync", "O_DIRECT"]
 MODES = ["page cache", *SYNCED]
 BANDWIDTH = ["disk", "disk write-back"]
@@ -70,8 +71,8 @@ def place_nodes(case: str, survey: int, group: Path, placed: set[int]) -> None:
 def named(
     condition: str, survey: Survey, modes: Sequence[str], right: Sequence[str]
 ) -> Row:
-    rows = survey.table("throughput")
-    limits = {mode: str(rows[mode][2]).partition(" in ")[0] for mode in modes}
+    rows = survey.table("maximum_by_side")
+    limits = {mode: str(rows[mode][2]) for mode in modes}
     reported = "; ".join(f"{mode}: {limit}" for mode, limit in limits.items())
     is_in_time = survey.took_s <= 1.1 * survey.stored["budget_s"]
     overrun = "" if is_in_time else f"; took {survey.took_s:.0f} s"
@@ -106,7 +107,7 @@ def check(harness: Harness) -> Iterator[Row]:
         )
     with drive(Behaviour(200e6, flush_ms / 1e3)) as mount:
         # Clusters take seconds to start on this drive.
-        survey = harness.survey([mount], "--only throughput --budget 30s")
+        survey = harness.survey([mount], f"{MAXIMA} --budget 30s")
         yield named(f"200 MB/s, flush {flush_ms} ms", survey, SYNCED, ["disk syncs"])
     with memory_drive() as mount:
         yield named(

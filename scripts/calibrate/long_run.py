@@ -26,6 +26,8 @@ SHARES_ABOVE = {
 TRIALS = ["page-cache", "fsync"]
 LIMIT_MS_MAX = 4000
 UNDECIDED_MAX = 1
+# The flags that give a verdict the topic and the producer of `WORKLOAD`.
+SAME_LOAD = "--partitions 3 --partitioner sticky --producers 1 --linger 1ms --batch-size 512KiB"
 WORKLOAD = """name = "long-run"
 cluster.retention_bytes = "128MiB"
 load = {{ warmup = "2s", duration = "{minutes}m", repeats = 1, linger = "1ms", batch_bytes = "512KiB" }}
@@ -77,7 +79,7 @@ def add_arguments(group: argparse._ArgumentGroup) -> None:
 
 def check(harness: Harness) -> Iterator[Row]:
     options, undecided = harness.options, 0
-    need = f"--need {options.megabytes}MB/s --partitions 3 --budget {options.budget or '3m'}"
+    need = f"--need {options.megabytes}MB/s {SAME_LOAD} --budget {options.budget or '3m'}"
     for mode in harness.chosen(TRIALS):
         found = windows(harness, mode)
         for truth, limit_ms in ("fails", min(found) / 2), ("holds", 3 * max(found)):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from harness import REPLICAS, Harness, Row
+from harness import FULL_BATCHES, REPLICAS, Harness, Row
 from medium import Behaviour
 from rig import SIZE_BYTES, drive
 
@@ -56,7 +56,7 @@ def check(harness: Harness) -> Iterator[Row]:
         for truth, factor in FACTORS.items():
             load = f"--need {factor * megabytes / REPLICAS:.2f}MB/s --durability {mode}"
             with drive(behaviour) as mount:
-                survey = harness.survey([mount], f"{load} {FLAGS}")
+                survey = harness.survey([mount], f"{load} {FULL_BATCHES} {FLAGS}")
             outcome = survey.deciding_mode()["outcome"]
             verdicts.append(
                 {

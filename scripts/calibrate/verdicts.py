@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 
-from harness import REPLICAS, Harness, Row, Survey, fio_sync_ms
+from harness import FULL_BATCHES, REPLICAS, Harness, Row, Survey, fio_sync_ms
 from medium import Behaviour
 from rig import drive
 
@@ -45,7 +45,7 @@ class Trial:
     follows_advice: bool = True
 
     def run(self, harness: Harness) -> Survey:
-        words = f"--budget 16s {self.options}".split()
+        words = f"--budget 16s {FULL_BATCHES} {self.options}".split()
         # A later flag replaces an earlier one.
         flags = dict(zip(words[::2], words[1::2], strict=True))
         with ExitStack() as stack:

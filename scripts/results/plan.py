@@ -11,7 +11,7 @@ from stored import ROOT, Json
 
 WORKLOADS = ROOT / "fixtures/workloads"
 SURVEY = "experiments/survey"
-SURVEY_SECONDS = 240
+SURVEY_SECONDS = 300
 ISR_COST = "experiments/isr-cost"
 ISR_COST_SECONDS = 360
 REPEATS_MIN = 5

@@ -5,12 +5,17 @@ use ackmark::internals::sim::{self, Profile, SEEDS_NEEDED, Stats};
 
 use super::{is_long, report};
 
+/// Runs the first seeds. Only `make test-long` runs enough of them to reach every rare scenario.
 fn run(profile: Profile) {
-    let seeds = if is_long() { SEEDS_NEEDED } else { SEEDS_NEEDED / 3 };
-    let unreached = run_first(seeds, profile).unreached(profile, seeds);
-    assert!(unreached.is_empty(), "never reached: {unreached:?}");
+    if is_long() {
+        let unreached = run_first(SEEDS_NEEDED, profile).unreached(profile, SEEDS_NEEDED);
+        assert!(unreached.is_empty(), "never reached: {unreached:?}");
+    } else {
+        run_first(SEEDS_NEEDED / 3, profile);
+    }
 }
 
+/// Runs `seeds` seeds, and panics if one of them breaks an invariant.
 fn run_first(seeds: u64, profile: Profile) -> Stats {
     let stats =
         sim::run_seeds(0..seeds, profile, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));

@@ -15,7 +15,8 @@ fn the_same_seed_gives_the_same_trace_on_real_storage() {
     }
 }
 
-/// Runs `seeds` seeds, which must reach every scenario, or in `make test` the first third of them.
+/// Checks the invariants on the first third of `seeds` seeds. `make test-long` runs all of them, and
+/// only then must they reach every scenario.
 fn run(profile: Profile, seeds: u64) {
     let seeds = if is_long() { seeds } else { seeds / 3 };
     let stats = run_seeds(0..seeds, profile, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));
@@ -25,12 +26,12 @@ fn run(profile: Profile, seeds: u64) {
 }
 
 #[test]
-fn real_storage_keeps_the_promises_and_reaches_every_scenario() {
+fn real_storage_keeps_the_promises() {
     run(Profile::Storage, 60);
 }
 
 #[test]
-fn the_fast_preset_keeps_the_promises_and_reaches_every_scenario() {
+fn the_fast_preset_keeps_the_promises() {
     run(Profile::Fast, 40);
 }
 
