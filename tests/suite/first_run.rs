@@ -10,7 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::client::wait_for;
 
 const ACKMARK: &str = env!("CARGO_BIN_EXE_ackmark");
-const SMALL_NEED: &str = "--need 20/s --max-write 200MB --budget 10m";
+const SMALL_NEED: &str = "--need 20/s --partitions 3 --max-write 200MB --budget 10m";
 
 fn temporary() -> tempfile::TempDir {
     let root = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
@@ -95,24 +95,15 @@ fn a_survey_removes_the_files_of_a_killed_one_and_two_signals_remove_its_own() {
     assert!(data_in(root).is_empty());
 }
 
-/// The cap on writes pays for one slice of each mode, so the first cluster is never used again.
 #[test]
-fn a_node_that_dies_in_an_idle_cluster_is_on_the_screen_and_in_the_status() {
+fn a_node_that_dies_ends_the_survey_and_is_named() {
     let root = temporary();
-    let plan = serde_json::json!({"shards": 1, "driver_threads": 1, "pin": false,
-        "slow_disk": false, "cell_ms": 100, "slice_ms": 1_000, "half_per_s": 700});
-    let earlier = serde_json::json!({"survey_version": 1, "started_at": "", "budget_s": 180,
-        "plan": plan, "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
-    fs::write(root.path().join("survey.json"), earlier.to_string()).unwrap();
-    let mut survey = Survey::start(root.path(), "--only heavy --rates-from . --max-write 150MB");
-    kill_process(survey.nodes(8)[1], Signal::KILL).unwrap();
-    let screen = std::io::read_to_string(survey.process.stdout.take().unwrap()).unwrap();
-    assert_eq!(survey.end(&[]), Some(3), "{screen}");
-    let (_, warnings) = screen.split_once("\nWarning ").expect(&screen);
-    assert!(
-        warnings.trim_start().starts_with("ended early: ") && warnings.contains("SIGKILL"),
-        "{screen}"
-    );
+    let mut survey = Survey::start(root.path(), "--only light --durability page-cache");
+    kill_process(survey.nodes(4)[1], Signal::KILL).unwrap();
+    let said = std::io::read_to_string(survey.process.stderr.take().unwrap()).unwrap();
+    assert_eq!(survey.end(&[]), Some(3), "{said}");
+    assert!(said.contains("SIGKILL"), "{said}");
+    assert!(data_in(root.path()).is_empty());
 }
 
 #[test]

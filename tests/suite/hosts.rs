@@ -18,7 +18,7 @@ use ackmark::internals::results::schema::{RunResult, Status};
 use ackmark::internals::results::traffic::Flow;
 use expect_test::expect_file;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const HOSTS: [u8; 3] = [1, 2, 3];
 const DRIVER: u8 = 9;
@@ -451,23 +451,11 @@ fn nodes_serve_only_the_run_s_machines_and_those_that_the_host_file_adds() {
 #[test]
 fn a_survey_measures_the_hosts_and_not_the_driver_s_machine() {
     let Some(lab) = Lab::build("survey") else { return };
-    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": true,
-        "cell_ms": 400, "half_per_s": 700});
-    let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 180, "plan": plan,
-        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
-    fs::write(lab.path("survey.json"), earlier.to_string()).unwrap();
-    let mut survey = lab.ackmark(&["survey", "--only", "throughput,light", "--rates-from", "."]);
-    survey.args(crate::survey::AMPLE_TIME);
-    let mut survey = survey.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut said = Vec::new();
-    for line in BufReader::new(survey.stderr.take().unwrap()).lines().map_while(Result::ok) {
-        if crate::survey::is_after_first_round(&line) {
-            kill_process(Pid::from_child(&survey), Signal::INT).unwrap();
-        }
-        said.push(line);
-    }
-    let output = survey.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130), "{said:?}");
+    crate::survey::write_earlier(&lab.path("survey.json"));
+    let flags = "survey --only throughput,light --durability page-cache --rates-from . --budget 50s";
+    let (output, said) = crate::survey::first_round(lab.ackmark(&flags.split(' ').collect::<Vec<_>>()));
+    // On a slow machine, the first round is the only one.
+    assert!(matches!(output.status.code(), Some(0 | 130)), "{said:?}");
     let screen = String::from_utf8_lossy(&output.stdout);
     assert!(screen.contains("3 hosts of "), "{screen}");
     assert_eq!(lab.left(), [""; 0].map(PathBuf::from));
@@ -475,16 +463,17 @@ fn a_survey_measures_the_hosts_and_not_the_driver_s_machine() {
     let record = fs::read(lab.stored("survey").join("survey.json")).unwrap();
     let record: Value = serde_json::from_slice(&record).unwrap();
     assert_eq!(record["devices"], 1, "the hosts of the lab are one machine");
-    let light = folder::load(&lab.stored("survey-light")).unwrap();
-    let slice = &light.cells[0].repeats[0].contamination;
-    for seen in [slice, &record["bare"]["survey-light"][0]["contamination"]] {
+    let steps = folder::load(&lab.stored("survey-page-cache-steps")).unwrap();
+    for cell in &steps.cells {
+        let seen = &cell.repeats[0].contamination;
         assert!(seen["by_host"]["10.99.0.3"]["timer_late_us"].is_number(), "{seen}");
     }
-    let peak = folder::load(&lab.stored("survey-peak-cached")).unwrap();
+    let peak = folder::load(&lab.stored("survey-page-cache-maximum")).unwrap();
     let nodes = &peak.cells[0].repeats[0].nodes;
     let measured = nodes.iter().filter(|node| node.process["measured_cpus"].is_number());
     assert!([0, nodes.len()].contains(&measured.count()), "sampled with the driver: {nodes:?}");
-    assert!(record["write_back_s"][0].is_number(), "{record}");
+    let held = &record["experiment"]["sides"][0]["maxima"][0];
+    assert!(held["write_back_s"].is_number(), "{record}");
 }
 
 /// As after a cable was pulled: the line is open, and nobody speaks.

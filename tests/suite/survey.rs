@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use ackmark::internals::config::workload::Workload;
@@ -12,100 +13,162 @@ use serde_json::json;
 
 use crate::client::ackmark;
 
-/// The first round takes a twentieth of this budget, and the cap keeps its runs short. How far a
-/// tight budget gets is tested on simulated machines.
-pub const AMPLE_TIME: [&str; 4] = ["--budget", "10m", "--max-write", "4GB"];
-
-/// A step that overruns its share skips rounds, so the next need not be the second.
-pub fn is_after_first_round(progress: &str) -> bool {
-    progress.contains(" left] ") && !progress.contains("round 1:")
-}
-
-fn is_heartbeat(line: &str) -> bool {
-    line.ends_with(" elapsed] still running")
-}
-
-#[test]
-fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
-    let root = tempfile::tempdir().unwrap();
-    let root = root.path();
-    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": true,
-        "cell_ms": 100, "half_per_s": 700});
+/// Writes a survey for `--rates-from`, whose two loads any machine sustains.
+pub fn write_earlier(file: &Path) {
+    let side = |durability: &str| {
+        json!({"durability": durability, "preset": "default", "copy": 0,
+            "loads_bytes_per_s": [1e6, 2e6], "maxima": []})
+    };
+    let experiment = json!({"partitions": 24, "record_bytes": 1024, "producers": 4,
+        "segment_bytes": 4 << 20, "rounds": 0, "sides": [side("page-cache"), side("fsync")]});
+    let plan =
+        json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": false, "cell_ms": 100});
     let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 180, "plan": plan,
-        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
-    fs::write(root.join("survey.json"), earlier.to_string()).unwrap();
-    let directories = ["a", "b"].map(|name| root.join(name));
-    directories.iter().for_each(|directory| fs::create_dir(directory).unwrap());
-    let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
-        .args(["survey", "a", "b", "--only", "throughput,half", "--rates-from", "."])
-        .args(AMPLE_TIME)
-        .current_dir(root)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": [], "experiment": experiment});
+    fs::write(file, earlier.to_string()).unwrap();
+}
+
+/// Interrupts `survey` when its second round begins. Returns its output and its lines of progress.
+pub fn first_round(mut survey: Command) -> (Output, Vec<String>) {
+    let mut process = survey.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut said = Vec::new();
     for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
-        if is_after_first_round(&line) {
+        if line.contains(" left] round 2 of ") {
             kill_process(Pid::from_child(&process), Signal::INT).unwrap();
         }
         said.push(line);
     }
-    let output = process.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(130), "{said:?}");
-    said.retain(|line| !is_heartbeat(line));
-    assert!(said[0].starts_with("This takes 10m and writes at most 4 GB"), "{said:?}");
-    assert!(directories.iter().all(|directory| fs::read_dir(directory).unwrap().count() == 0));
+    said.retain(|line| !line.ends_with(" elapsed] still running"));
+    (process.wait_with_output().unwrap(), said)
+}
 
-    let stored = |name: &str| {
-        fs::read_dir(root.join("results").join(name)).unwrap().next().unwrap().unwrap().path()
-    };
-    crate::schemas::valid_survey(&stored("survey"));
-    let result = folder::load(&stored("survey-half")).unwrap();
-    let workload = Workload::from_file(&stored("survey").join("survey-half.toml")).unwrap();
-    assert_eq!((result.status, result.cells.len()), (Status::Complete, workload.cells().len()));
-    for cell in &result.cells {
-        assert_eq!(cell.observation("method").unwrap().asked, "standing topic");
-        assert_eq!(cell.counts.consumed_records, cell.counts.acknowledged_records);
-        assert_eq!(
-            (cell.factors.rate_per_s, cell.repeats.len()),
-            (Some(700), workload.load.repeats)
-        );
+/// A folder on a disk, with two data directories and the survey of [`write_earlier`].
+struct Root(tempfile::TempDir);
+
+impl Root {
+    const DATA: [&str; 2] = ["a", "b"];
+
+    fn new() -> Root {
+        let root = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        write_earlier(&root.path().join("survey.json"));
+        for name in Root::DATA {
+            fs::create_dir(root.path().join(name)).unwrap();
+        }
+        Root(root)
     }
-    let peak = folder::load(&stored("survey-peak-cached")).unwrap();
+
+    fn survey(&self, options: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+        command.arg("survey").args(Root::DATA).args(["--rates-from", "."]);
+        command.args(options.split(' ')).current_dir(self.0.path());
+        command
+    }
+
+    fn stored(&self, name: &str) -> PathBuf {
+        let mut all = fs::read_dir(self.0.path().join("results").join(name)).unwrap();
+        all.next().unwrap().unwrap().path()
+    }
+
+    fn has_data(&self) -> bool {
+        Root::DATA.iter().any(|name| fs::read_dir(self.0.path().join(name)).unwrap().count() > 0)
+    }
+}
+
+/// Returns the summary that `survey` printed, after checking that `ackmark report` repeats it.
+fn summary(survey: &Output, folder: &str) -> String {
+    let printed = String::from_utf8_lossy(&survey.stdout);
+    let (summary, last_lines) = printed.split_once("All measurements: ackmark report ").unwrap();
+    assert!(last_lines.ends_with("/survey.html\n"), "{printed}");
+    let report = ackmark(&["report", folder]);
+    assert!(report.stdout.starts_with(summary.as_bytes()), "{report:?}");
+    summary.to_owned()
+}
+
+/// How many rounds and steps fit into a budget is tested on simulated machines.
+#[test]
+fn a_staircase_gives_curves_that_are_drawn_compared_and_gated() {
+    let root = Root::new();
+    let output = root.survey("--durability page-cache,fsync --budget 25s").output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert!(!root.has_data());
+    let folder = root.stored("survey");
+    let survey = folder.to_str().unwrap();
+
+    let record = stored(survey);
+    let rounds = record["experiment"]["rounds"].as_u64().unwrap();
+    let curves = record["curves"].as_array().unwrap();
+    let names: Vec<_> = curves.iter().map(|own| [&own["durability"], &own["acks"]]).collect();
+    let expected = [["page-cache", "1"], ["page-cache", "all"], ["fsync", "1"], ["fsync", "all"]];
+    assert_eq!(json!(names), json!(expected));
+    for curve in curves {
+        let (maximum, lightest) = (&curve["maximum_bytes_per_s"], &curve["points"][0]);
+        assert_eq!(maximum["value"].as_f64() > Some(0.0), curve["acks"] == "all", "{curve}");
+        assert_eq!(lightest["rate_bytes_per_s"], 1e6, "{curve}");
+        assert!(lightest["p50_ms"]["value"].as_f64() > Some(0.0), "{curve}");
+        assert_eq!(lightest["p50_ms"]["low"].is_number(), rounds > 1, "{curve}");
+    }
+
+    let summary = summary(&output, survey);
+    assert!(summary.trim().lines().count() <= 30, "{summary}");
+    let words = summary.split_whitespace().collect::<Vec<_>>().join(" ");
+    for phrase in [
+        "Compared with page cache, fsync adds ",
+        "acks=1 at 1 MB/s",
+        "acks=all at 1 MB/s",
+        "keyed records of 1KiB on 24 partitions",
+    ] {
+        assert!(words.contains(phrase), "{phrase}: {summary}");
+    }
+    let compared = ackmark(&["compare", survey, survey, "--html", "-"]);
+    assert!(compared.status.success(), "{compared:?}");
+    for page in [fs::read(folder.join("survey.html")).unwrap(), compared.stdout] {
+        let page = String::from_utf8(page).unwrap();
+        for words in ["<h2>Latency against throughput", "p50 of acks=1", "p50 of acks=all", "<svg"] {
+            assert!(page.contains(words), "{words}");
+        }
+    }
+
+    for name in ["page-cache-steps", "page-cache-maximum", "fsync-steps", "fsync-maximum"] {
+        let result = folder::load(&root.stored(&format!("survey-{name}"))).unwrap();
+        let workload = Workload::from_file(&folder.join(format!("survey-{name}.toml"))).unwrap();
+        assert_eq!(result.cells.len(), workload.cells().len(), "{name}");
+        assert!(result.cells.iter().all(|cell| cell.repeats.len() as u64 == rounds), "{name}");
+    }
+    let gate = ackmark(&["gate", "--baseline", survey, survey, "--allow", "debug-build"]);
+    assert_eq!(gate.status.code(), Some(0), "{gate:?}");
+}
+
+#[test]
+fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
+    let root = Root::new();
+    let (output, said) = first_round(root.survey("--durability page-cache --budget 2m"));
+    assert_eq!(output.status.code(), Some(130), "{said:?}");
+    assert!(said[0].starts_with("This takes 2m and writes at most "), "{said:?}");
+    assert!(said.iter().any(|line| line.contains("page cache, 2 MB/s: p50 ")), "{said:?}");
+    assert!(said.iter().any(|line| line.contains("acks=all at 2 MB/s")), "{said:?}");
+    assert!(!root.has_data());
+
+    let folder = root.stored("survey");
+    let experiment = &stored(folder.to_str().unwrap())["experiment"];
+    assert_eq!(experiment["sides"][0]["loads_bytes_per_s"], json!([1e6, 2e6]));
+    assert_eq!([&experiment["producers"], &experiment["segment_bytes"]], [4, 4 << 20]);
+    let steps = folder::load(&root.stored("survey-page-cache-steps")).unwrap();
+    assert_eq!((steps.status, steps.cells.len()), (Status::Complete, 4));
+    for cell in &steps.cells {
+        assert_eq!(experiment["rounds"], cell.repeats.len());
+        if cell.factors.acks == "all" {
+            assert_eq!(cell.counts.consumed_records, cell.counts.acknowledged_records);
+        }
+    }
+    let peak = folder::load(&root.stored("survey-page-cache-maximum")).unwrap();
     for node in &peak.cells[0].repeats[0].nodes {
         let has = |key: &str| node.process[key].is_number();
         let is_observable = has("measured_cpus") && fs::exists("/proc/self/schedstat").unwrap();
         assert_eq!(has("busiest_thread_runnable"), is_observable, "{node:?}");
     }
-    let screen = String::from_utf8(output.stdout).unwrap();
-    let (_, warnings) = screen.split_once("\nWarning ").expect(&screen);
-    assert!(warnings.contains(" interrupted: only finished"), "{screen}");
-    let report = ackmark(&["report", stored("survey").to_str().unwrap()]);
-    let (answer, last_lines) = screen.split_once("All measurements: ackmark report ").unwrap();
-    assert!(last_lines.ends_with("/survey.html\n"), "{screen}");
-    assert!(report.stdout.starts_with(answer.as_bytes()), "{report:?}");
-}
-
-#[test]
-fn a_small_cap_on_writes_shortens_the_runs_at_earlier_rates() {
-    let root = tempfile::tempdir().unwrap();
-    let plan = json!({"shards": 1, "driver_threads": 1, "pin": false, "slow_disk": false,
-        "cell_ms": 1_000, "half_per_s": 400_000});
-    let earlier = json!({"survey_version": 1, "started_at": "", "budget_s": 55, "plan": plan,
-        "devices": 1, "disk_bytes_per_s": [], "notes": [], "results": []});
-    fs::write(root.path().join("survey.json"), earlier.to_string()).unwrap();
-    let mut process = Command::new(env!("CARGO_BIN_EXE_ackmark"))
-        .args(["survey", ".", "--budget", "55s", "--max-write", "4GB", "--rates-from", "."])
-        .current_dir(root.path())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(process.stderr.as_mut().unwrap()).lines();
-    let said = lines.map(Result::unwrap).find(|line| !is_heartbeat(line)).unwrap();
-    kill_process(Pid::from_child(&process), Signal::INT).unwrap();
-    process.wait_with_output().unwrap();
-    assert!(said.starts_with("This takes 55s"), "{said}");
+    let summary = summary(&output, folder.to_str().unwrap());
+    let (_, warnings) = summary.split_once("\nWarning ").expect(&summary);
+    assert!(warnings.contains(" interrupted: only finished"), "{summary}");
 }
 
 #[test]
@@ -116,6 +179,8 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
     for (arguments, words) in [
         ([root, "--budget", "2s"], "must be 10s to 2h"),
         ([root, "--only", "disk"], "throughput, light"),
+        ([root, "--only", "isr"], "throughput, light"),
+        ([root, "--partitioner", "random"], "keyed, sticky"),
         ([root, "--rates-from", root], "survey.json"),
         ([root, "--need", "50"], "such as 50MB/s"),
         ([root, "--need=1MB/s", "--up-to=2MB/s"], "--up-to: needs --need max"),
@@ -173,10 +238,11 @@ fn stored(survey: &str) -> serde_json::Value {
 #[test]
 fn a_limit_below_any_round_trip_fails() {
     let (output, survey, _folder) =
-        verdict("--need 200/s --p99 10us --budget 16s --record-bytes 8KiB");
+        verdict("--need 200/s --p99 10us --budget 16s --record-bytes 8KiB --partitions 3");
     let verdict = &stored(&survey)["summary"]["verdict"];
     assert_eq!(verdict["need"]["bytes_per_s"], 1_638_400.0);
-    assert_eq!(verdict["modes"][1]["run"]["segment_bytes"], 64 << 20);
+    assert_eq!(verdict["modes"].as_array().unwrap().len(), 1, "{verdict}");
+    assert_eq!(verdict["modes"][0]["run"]["segment_bytes"], 64 << 20);
     let tables = &stored(&survey)["summary"]["sections"][1]["tables"];
     assert_eq!([&tables[0]["id"], &tables[1]["id"]], ["throughput", "evidence_percent"]);
     assert_eq!(
@@ -204,7 +270,7 @@ fn an_easy_load_holds_through_retention_and_can_be_gated() {
          --set segment_bytes=2MiB",
     );
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let run = &stored(&survey)["summary"]["verdict"]["modes"][1]["run"];
+    let run = &stored(&survey)["summary"]["verdict"]["modes"][0]["run"];
     assert_eq!(run["measured_s"], 16.0, "{run}");
     assert!(run["deletions_per_log"].as_f64() >= Some(1.0), "{run}");
     let history = folder.path().join("history");
@@ -217,7 +283,7 @@ fn an_easy_load_holds_through_retention_and_can_be_gated() {
 
 #[test]
 fn a_capacity_is_found_up_to_its_bound_and_followed_by_the_gate() {
-    let (output, survey, folder) = verdict("--need max --up-to 50/s --budget 1m");
+    let (output, survey, folder) = verdict("--need max --up-to 50/s --budget 1m --partitions 3");
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     let mut slower = stored(&survey);
     let capacity = &mut slower["capacity"];
@@ -264,9 +330,7 @@ fn a_verdict_that_is_known_beforehand_runs_no_load() {
         assert_eq!(output.status.code(), Some(status), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
         assert_eq!(stored(&survey)["results"], json!([]));
-        let screen = String::from_utf8(output.stdout).unwrap();
-        let (answer, _) = screen.split_once("All measurements: ackmark report ").unwrap();
-        assert!(ackmark(&["report", &survey]).stdout.starts_with(answer.as_bytes()));
+        summary(&output, &survey);
     }
 }
 
@@ -291,10 +355,10 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
 }
 
 #[test]
-fn the_default_budget_is_four_minutes_except_for_a_search() {
+fn the_default_budget_is_five_minutes_except_for_a_search() {
     let root = tempfile::tempdir().unwrap();
     for (flags, words) in
-        [("--only=throughput", "takes 4m"), ("--need=1MB/s", "takes 4m"), ("--need=max", " 10m")]
+        [("--only=throughput", "takes 5m"), ("--need=1MB/s", "takes 5m"), ("--need=max", " 10m")]
     {
         let output = ackmark(&["survey", root.path().to_str().unwrap(), "--dry-run", flags]);
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
@@ -322,7 +386,7 @@ fn a_dry_run_prints_the_plan_and_writes_nothing() {
     let output = dry_run(".");
     assert!(output.status.success(), "{output:?}");
     let plan = String::from_utf8(output.stdout).unwrap();
-    for words in ["shards per broker", "broker-3", "throughput: ", "takes 4m", "at most 90 GB"] {
+    for words in ["shards per broker", "broker-3", "rounds of:", "takes 5m", "at most 90 GB"] {
         assert!(plan.contains(words), "{words}: {plan}");
     }
     assert_eq!(dry_run("absent").status.code(), Some(2));

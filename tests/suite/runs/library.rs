@@ -83,8 +83,8 @@ fn a_stopped_run_is_interrupted_and_not_valid() {
 fn a_survey_returns_its_results_and_stores_what_the_command_reports() {
     let [data, results] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let runner = Runner::new(ACKMARK, data.path());
-    // A busy machine may complete no measurement within the smallest budget.
-    let mut survey = [10, 40, 160]
+    // A busy machine may complete no measurement within the first budget.
+    let mut survey = [16, 64, 256]
         .into_iter()
         .find_map(|seconds| match runner.survey(Duration::from_secs(seconds)) {
             Err(error) if error.to_string().contains("too small for one measurement") => None,
