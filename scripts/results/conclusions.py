@@ -33,7 +33,7 @@ def presets(stream: str) -> str:
     if not (default and fast):
         return ""
     return (
-        f"With the default preset, which a survey uses, the brokers reach {default} times the maximum "
+        f"With the default preset, the brokers reach {default} times the maximum "
         "throughput of the bare replicas, depending on the durability mode. With `preset=fast`, they "
         f"reach {fast} times that throughput.\n\n"
     )
