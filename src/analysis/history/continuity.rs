@@ -35,6 +35,9 @@ impl Entry {
     /// Returns whether this run is the unchanged job of `earlier` under another build of ackmark or
     /// another revision, as far as the stored settings and the names of the cells show.
     pub(super) fn is_upgrade_of(&self, earlier: &Entry) -> bool {
+        if earlier.revision().is_replaced_by(self.revision()) {
+            return true;
+        }
         (!self.has_build_of(earlier) || self.revision().differs_from(earlier.revision()))
             && self.namesakes(earlier).is_some()
             && settings::changed_by_user(earlier, self).is_empty()

@@ -9,6 +9,7 @@ use crate::analysis::results::revision::Method;
 use super::continuity::is_same_cluster;
 use super::entry::{Entry, EntryCell};
 use super::environment;
+use super::names::without_rate;
 
 /// The number of consecutive disturbed runs from which the disturbance counts as the machine's
 /// normal state. Its baselines would otherwise never get another run.
@@ -144,14 +145,17 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns whether the new run lacks `cell`, a cell of `earlier`, and should not. A measurement
-    /// of single values may be left out, and the second rate of `ci-replication`, which releases up
-    /// to b564ec2e added to a cell's name, is no longer measured.
+    /// of single values may be left out, and a survey may choose other rates. The second rate of
+    /// `ci-replication`, which releases up to b564ec2e added to a cell's name, is no longer measured.
     pub(super) fn misses(&self, earlier: &Entry, cell: &EntryCell) -> bool {
         let is_left_out =
             earlier.single_values.contains_key(&cell.name) && self.run.cell(&cell.name).is_none();
         let has_ended = earlier.workload == "ci-replication"
             && cell.name.strip_suffix(" 2000/s").is_some_and(|stem| earlier.cell(stem).is_some());
-        !is_left_out && !has_ended && !self.is_measured(earlier, cell)
+        let has_other_rates = self.run.revision().method == Method::Survey
+            && self.run.cell(&cell.name).is_none()
+            && self.run.cells.iter().any(|own| without_rate(&own.name) == without_rate(&cell.name));
+        !is_left_out && !has_ended && !has_other_rates && !self.is_measured(earlier, cell)
     }
 
     fn are_twins(&self, earlier: &Entry, one: &EntryCell, other: &EntryCell) -> bool {

@@ -66,6 +66,19 @@ enum Change {
     Value { key: &'static str, from: Option<&'static str>, to: Option<&'static str> },
 }
 
+impl Change {
+    const fn to(key: &'static str, to: &'static str) -> Change {
+        Change::Value { key, from: None, to: Some(to) }
+    }
+
+    const fn between(key: &'static str, from: &'static str, to: &'static str) -> Change {
+        Change::Value { key, from: Some(from), to: Some(to) }
+    }
+}
+
+/// The revisions that gave an unchanged command other workloads, with no cell of the earlier ones.
+const REPLACED: [(Method, u32); 1] = [(Method::Survey, 5)];
+
 /// The settings that a survey or a verdict derives from its budget, the free space and the CPUs.
 const SIZES: [&str; 9] = [
     "load.duration",
@@ -80,18 +93,25 @@ const SIZES: [&str; 9] = [
 ];
 
 /// The settings that each revision changed. Any other difference between two runs is the user's.
-const REVISED: [(Method, u32, Change); 6] = [
+const REVISED: &[(Method, u32, Change)] = &[
     (Method::Survey, 5, Change::Derived(&SIZES)),
     (Method::Survey, 5, Change::Derived(&["load.linger"])),
     (Method::Verdict, 6, Change::Derived(&SIZES)),
+    // A local verdict got the survey's topic and the Java client's defaults.
+    (Method::Verdict, 6, Change::to("matrix.partitions", "[24]")),
+    (Method::Verdict, 6, Change::to("--partitions", "24")),
+    (Method::Verdict, 6, Change::to("load.partitioner", "key-random")),
+    (Method::Verdict, 6, Change::between("load.batch_bytes", "524288", "16384")),
+    (Method::Verdict, 6, Change::between("load.buffer_bytes", "1073741824", "33554432")),
+    (Method::Verdict, 6, Change::between("load.in_flight_max", "256", "5")),
+    (Method::Verdict, 6, Change::to("load.linger", "5ms")),
+    (Method::Verdict, 6, Change::to("load.retry", "until-acknowledged")),
+    (Method::Verdict, 6, Change::to("matrix.idempotent", "[true]")),
+    (Method::Verdict, 6, Change::Value { key: "load.producers", from: Some("0"), to: None }),
     // A verdict's chosen threads are left out of its settings, which reads as the default.
-    (Method::Drive, 6, Change::Value { key: "load.threads", from: None, to: Some("1") }),
+    (Method::Drive, 6, Change::to("load.threads", "1")),
     (Method::Drive, 6, Change::Value { key: "load.consumers", from: Some("1"), to: None }),
-    (
-        Method::Drive,
-        6,
-        Change::Value { key: "load.in_flight_max", from: Some("256"), to: Some("5") },
-    ),
+    (Method::Drive, 6, Change::between("load.in_flight_max", "256", "5")),
 ];
 
 impl Revision {
@@ -101,11 +121,8 @@ impl Revision {
         let is_key = |name: &str| {
             key.strip_suffix(name).is_some_and(|rest| rest.is_empty() || rest.ends_with(['.', ' ']))
         };
-        let mut between = REVISED.iter().filter(|(method, number, _)| {
-            [self.method, later.method] == [*method; 2]
-                && self.number < *number
-                && *number <= later.number
-        });
+        let mut between =
+            REVISED.iter().filter(|(method, number, _)| self.passes(later, *method, *number));
         between.any(|(.., change)| match *change {
             Change::Derived(keys) => keys.iter().any(|name| is_key(name)),
             Change::Value { key, from, to } => {
@@ -114,6 +131,16 @@ impl Revision {
                     && to.is_none_or(|to| to == after)
             }
         })
+    }
+
+    /// Returns whether a revision after this one, up to `later`, replaced all of the command's cells.
+    pub(crate) fn is_replaced_by(self, later: Revision) -> bool {
+        REPLACED.iter().any(|(method, number)| self.passes(later, *method, *number))
+    }
+
+    /// Returns whether revision `number` of `method` comes after this one, and not after `later`.
+    fn passes(self, later: Revision, method: Method, number: u32) -> bool {
+        [self.method, later.method] == [method; 2] && self.number < number && number <= later.number
     }
 
     /// Returns whether `other` is another revision of the same method. Results of different methods

@@ -24,6 +24,7 @@ use crate::analysis::history::gate::Outcome;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
+use crate::studies::survey::experiment::STEPS_SUFFIX;
 
 use super::compare::{self, Common};
 use super::exit::{Exit, Failure};
@@ -231,9 +232,17 @@ fn compare_surveys(
             new.workload.name == *name && base.cells.iter().any(is_shared)
         });
         match twin {
-            Some(new) => reports.push(compare_pair(arguments, base, new).map_err(|failure| {
-                Failure { message: format!("{name}: {}", failure.message), ..failure }
-            })?),
+            Some(new) => {
+                let mut report = compare_pair(arguments, base, new).map_err(|failure| Failure {
+                    message: format!("{name}: {}", failure.message),
+                    ..failure
+                })?;
+                // Each survey chooses the rates of its steps, so only the shared ones are expected.
+                if name.ends_with(STEPS_SUFFIX) {
+                    report.only_in_base.clear();
+                }
+                reports.push(report);
+            }
             None => missing.extend(base.cells.iter().map(|cell| format!("{name}: {}", cell.name))),
         }
     }

@@ -6,7 +6,7 @@ use super::gate::judged;
 use super::mismatch::{allowing, described, move_to_machine, set};
 use super::series_of;
 use crate::analysis::compare::comparable::Kind;
-use crate::analysis::compare::gate::Decision::Regression;
+use crate::analysis::compare::gate::Decision::{NotJudged, Regression};
 use crate::analysis::compare::summary::Detail;
 use crate::analysis::history::entry::{Entry, EntryCell};
 use crate::analysis::history::gate::Outcome;
@@ -128,6 +128,80 @@ fn the_trend_has_one_series_with_a_break_although_a_default_changed() {
     let p50 = &trends[0];
     assert_eq!((p50.points.len(), p50.method_changes.len()), (20, 1));
     assert!(p50.method_changes[0].at == 10 && p50.is_steady() && p50.setting_changes.is_empty());
+}
+
+/// The settings of a default verdict in revisions 5 and 6.
+const VERDICT_DEFAULTS: [(&str, &str, &str); 8] = [
+    ("matrix.partitions", "[3]", "[24]"),
+    ("matrix.idempotent", "[false]", "[true]"),
+    ("load.partitioner", "round-robin", "key-random"),
+    ("load.producers", "0", "16"),
+    ("load.batch_bytes", "524288", "16384"),
+    ("load.in_flight_max", "256", "5"),
+    ("load.linger", "1ms", "5ms"),
+    ("load.retry", "never", "until-acknowledged"),
+];
+
+fn default_verdict(number: u32, p50_us: f64) -> Entry {
+    let mut run = described(0, p50_us);
+    run.revision = Some(Revision { method: Method::Verdict, number });
+    for (key, before, after) in VERDICT_DEFAULTS {
+        set(&mut run, key, if number < 6 { before } else { after });
+    }
+    run
+}
+
+#[test]
+fn a_verdicts_new_defaults_start_a_baseline_and_the_users_own_values_do_not() {
+    let history = &mut history_of(&default_verdict(5, 100.0));
+    for (key, value) in
+        [("matrix.partitions", "[12]"), ("load.linger", "20ms"), ("load.batch_bytes", "65536")]
+    {
+        let mut changed = default_verdict(6, 800.0);
+        set(&mut changed, key, value);
+        assert_eq!(job(&mut history.clone(), changed), AwaitsAcceptance, "{key}");
+    }
+    assert_eq!(job(history, default_verdict(6, 800.0)), StartsBaseline);
+    assert_eq!(job(history, default_verdict(6, 800.0)), Passes);
+}
+
+/// Returns a survey in revision `number`, with a cell of `workload` for each of `rates`.
+fn survey_of(number: u32, workload: &str, rates: &[u32], p50_us: f64) -> Entry {
+    let mut run = described(0, p50_us);
+    run.revision = Some(Revision { method: Method::Survey, number });
+    let cell = |rate: &u32| EntryCell {
+        name: format!("{workload}: acks=all fsync {rate}/s"),
+        settings: format!("{workload} {rate}"),
+        ..run.cells[0].clone()
+    };
+    run.cells = rates.iter().map(cell).collect();
+    run
+}
+
+const STEPS: &str = "survey-fsync-steps";
+
+#[test]
+fn a_survey_with_new_workloads_starts_a_baseline_only_after_the_upgrade() {
+    let history = &mut history_of(&survey_of(4, "survey-light", &[200], 100.0));
+    assert_eq!(job(history, survey_of(5, STEPS, &[488], 800.0)), StartsBaseline);
+    assert_eq!(job(history, survey_of(5, STEPS, &[488], 800.0)), Passes);
+    assert_eq!(job(history, survey_of(5, "survey-direct-steps", &[488], 800.0)), AwaitsAcceptance);
+}
+
+#[test]
+fn a_survey_is_judged_at_the_rates_that_it_shares_and_misses_only_a_whole_side() {
+    let mut history = history_of(&survey_of(5, STEPS, &[488, 977], 100.0));
+    let later = |p50_us| survey_of(5, STEPS, &[488, 2_441], p50_us);
+    let unjudged = |history: &[Entry]| -> Vec<String> {
+        let rows = judged(history, &later(100.0)).figures.into_iter().map(|row| row.judged);
+        rows.filter(|row| row.decision == NotJudged).map(|row| row.cell).collect()
+    };
+    assert_eq!(unjudged(&history), [""; 0]);
+    assert_eq!(job(&mut history.clone(), later(100.0)), Passes);
+    assert_eq!(job(&mut history.clone(), later(300.0)), Fails);
+    let other_side = survey_of(5, "survey-direct-steps", &[488], 100.0).cells;
+    history.last_mut().unwrap().cells.extend(other_side);
+    assert_eq!(unjudged(&history), ["survey-direct-steps: acks=all fsync 488/s"]);
 }
 
 #[test]
