@@ -77,12 +77,6 @@ impl<'a> Tail<'a> {
         })
     }
 
-    /// Builds a tail from a subset of a run's records. Without per-second data, all its late
-    /// records count as one stall.
-    pub(crate) fn of_part(slice: &Slice) -> Tail<'a> {
-        Tail { records: Pool::of([slice]), seconds: &[], length_s: 0.0 }
-    }
-
     pub(crate) fn worst_ms(&self) -> f64 {
         self.records.quantile_ms(1.0).unwrap_or(0.0)
     }
@@ -121,23 +115,6 @@ impl<'a> Tail<'a> {
         Late { stalls, batch: 1.0 / self.records.batches().max(1) as f64 }
     }
 
-    /// Estimates the latency at `quantile`, in milliseconds. The range covers the latency limits
-    /// that this run can neither confirm nor refute.
-    pub(crate) fn bounded(&self, quantile: f64) -> Option<Estimate> {
-        self.estimate(quantile, 1.0)
-    }
-
-    /// Estimates the latency at `quantile`, in milliseconds. The range is where another run's value
-    /// is expected.
-    pub(crate) fn predicted(&self, quantile: f64) -> Option<Estimate> {
-        let late_ms = (1.0 - quantile) * self.length_s * 1e3;
-        let takes_several_stalls = late_ms > 2.0 * self.worst_ms();
-        let observed = takes_several_stalls.then(|| self.by_seconds(quantile)).flatten();
-        // A prediction has the variance of both runs, which equals that of one run of half the
-        // length.
-        observed.or_else(|| self.estimate(quantile, 0.5))
-    }
-
     /// Returns whether the quantile would halve without the two largest stalls, or double if the
     /// largest had come twice.
     pub(crate) fn is_decided_by_few_stalls(&self, quantile: f64) -> bool {
@@ -150,26 +127,9 @@ impl<'a> Tail<'a> {
         (!is_usual && without <= 1.0 - quantile) || with > 1.0 - quantile
     }
 
-    /// Estimates `quantile`, with a range from how the fraction of late records varies between
-    /// seconds. Returns `None` unless most seconds have late records.
-    ///
-    /// Lateness that occurs in most seconds varies far less than a Poisson count of those seconds
-    /// would suggest.
-    fn by_seconds(&self, quantile: f64) -> Option<Estimate> {
-        if !self.records.supports(quantile) {
-            return None;
-        }
-        let value = self.records.quantile_ms(quantile)?;
-        let whole = self.seconds.iter().filter(|second| second.second < self.length_s as u64);
-        let shares: Vec<_> = whole.map(|second| late_share(second, value * 1e6)).collect();
-        let is_common = 2 * shares.iter().filter(|share| **share > 0.0).count() > shares.len();
-        let (fewest, most) = Estimate::of_mean(1.0 - quantile, &shares).range?;
-        let at = |share: f64| self.records.quantile_ms((1.0 - share).max(0.5));
-        let range = Some((at(most)?, at(fewest)?));
-        is_common.then_some(Estimate { value, range, rounds: self.seconds.len() })
-    }
-
-    fn estimate(&self, quantile: f64, scale: f64) -> Option<Estimate> {
+    /// Estimates the latency at `quantile`, in milliseconds. The range covers the latency limits
+    /// that this run can neither confirm nor refute.
+    pub(crate) fn bounded(&self, quantile: f64) -> Option<Estimate> {
         if !self.records.supports(quantile) {
             return None;
         }
@@ -179,10 +139,10 @@ impl<'a> Tail<'a> {
         let slowest = self.worst_ms();
         let mut low = value;
         let mut high = value;
-        while low > fastest && self.late(low).at_least(scale) <= allowed {
+        while low > fastest && self.late(low).at_least(1.0) <= allowed {
             low = (low / STEP).max(fastest);
         }
-        while high > 0.0 && high < slowest && self.late(high).at_most(scale) > allowed {
+        while high > 0.0 && high < slowest && self.late(high).at_most(1.0) > allowed {
             high = (high * STEP).min(slowest);
         }
         Some(Estimate { value, range: Some((low, high)), rounds: self.seconds.len() })

@@ -17,7 +17,7 @@ use crate::studies::shared::judge::evidence::Flaw;
 use crate::studies::shared::need::{Need, Outcome};
 use crate::studies::shared::questions::capacity::{megabytes, outcome_word};
 use crate::studies::shared::request::{SurveyRun, progress};
-use crate::studies::shared::schedule::Cost;
+use crate::studies::shared::cost::Cost;
 
 /// The cool-down after a load that a quota throttled. By default Kafka measures a client against
 /// its quota over eleven windows of one second, and this outlasts them.

@@ -6,9 +6,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::brokers::LateBrokers;
-use super::latency::p50_of;
-use super::throughput::Peak;
-use super::{Findings, find, is_marked, per_log};
+use super::{find, is_marked, per_log};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::schema::Cell;
 use crate::analysis::results::storage::Counter;
@@ -26,7 +24,6 @@ use crate::studies::shared::judge::advice::{self, Change, Effect, Trials};
 use crate::studies::shared::judge::decision::Decision;
 use crate::studies::shared::judge::drive_use::Sustained;
 use crate::studies::shared::judge::evidence::Evidence;
-use crate::studies::shared::judge::limits;
 use crate::studies::shared::judge::queues::Run;
 use crate::studies::shared::need::{Finding, Need, Outcome, asked_mode};
 use crate::studies::shared::questions::reasons::{self, Explanation};
@@ -34,11 +31,13 @@ use crate::studies::shared::rolls::Rolls;
 use crate::studies::shared::slices::Slice;
 use crate::studies::shared::stored::{Method, Record, Survey};
 use crate::studies::shared::tail::Tail;
-use crate::studies::shared::workloads::{Part, mode_named};
+use crate::studies::shared::workloads::Part;
 
 /// The number of stalls that a run must expect in order to observe at least one with 95 %
 /// probability, by the Poisson distribution.
 const STALLS_EXPECTED: f64 = 3.0;
+/// The start of the names of the workloads at maximum throughput in an earlier release's verdict.
+const MAXIMA_PREFIX: &str = "survey-peak-";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -79,7 +78,7 @@ pub(crate) struct ModeVerdict {
     /// The bottleneck in a few words. If the load was not sustained, this is the limit in
     /// `explanation`. Otherwise it is what limits the highest rate.
     pub(crate) limited_by: Option<String>,
-    /// The outcome while a replica was being rebuilt. Null if no rebuild was measured.
+    /// The outcome while a replica was being rebuilt. Only earlier releases measured it.
     pub(crate) during_rebuild: Option<Rebuilt>,
     /// What to try next.
     pub(crate) advice: Option<String>,
@@ -92,7 +91,8 @@ pub(crate) struct ModeVerdict {
     /// The summary's explanation of the run: what was busy, and what limited the load.
     #[serde(default)]
     pub(crate) explanation: Option<Explanation>,
-    /// The measurements of the run. Null if the load was not run.
+    /// The measurements of the run, or of the worse one if the mode ran twice. Null if the load was
+    /// not run.
     pub(crate) run: Option<UnbrokenRun>,
     /// Whether the mode's cell did not run as its label says.
     #[serde(skip)]
@@ -247,11 +247,11 @@ impl ModeVerdict {
     }
 }
 
-pub(crate) fn of(survey: &Survey, findings: &Findings, need: &Need) -> Verdict {
+pub(crate) fn of(survey: &Survey, need: &Need) -> Verdict {
     if let (Method::Slices, Some(stored)) = (survey.record.method, &survey.record.summary.verdict) {
         let mut verdict = stored.clone();
         for mode in &mut verdict.modes {
-            mode.is_marked = is_marked(cell(survey, &mode.durability).map(|(_, cell)| cell));
+            mode.is_marked = is_marked(cells(survey, &mode.durability).next().map(|(_, cell)| cell));
         }
         return verdict;
     }
@@ -267,15 +267,19 @@ pub(crate) fn of(survey: &Survey, findings: &Findings, need: &Need) -> Verdict {
         survey.cells(part).iter().map(of_cell).collect::<Vec<_>>()
     });
     let of_mode = |name: &String| {
+        if !need.is_decided_by(name) {
+            // Earlier releases also ran the modes that the user had not named.
+            return stored_mode(&survey.record, name).cloned();
+        }
         let effect = |tried: &[ModeVerdict]| {
             let mode = tried.iter().find(|mode| mode.durability == *name)?;
             Some(Effect::Tried(mode.outcome, mode.run.as_ref()?.measured_s))
         };
         let lowered =
             survey.record.lowered.as_ref().map(|need| need.bytes_per_s).zip(effect(&lowered));
-        mode(survey, findings, need, name, Trials { fast: effect(&fast), lowered })
+        Some(mode(survey, need, name, Trials { fast: effect(&fast), lowered }))
     };
-    let modes: Vec<_> = survey.record.modes.iter().map(of_mode).collect();
+    let modes: Vec<_> = survey.record.modes.iter().filter_map(of_mode).collect();
     let outcome = |name: &String| {
         modes
             .iter()
@@ -300,11 +304,16 @@ pub(crate) fn trials(record: &Record, need: &Need, mode: &ModeVerdict) -> Vec<Tr
     Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
 }
 
-/// Returns the measurements of the durability `mode` at the required load (`--need`), and the
-/// workload that they belong to.
-fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
+/// Yields the measurements of each run of the durability `mode` at the required load (`--need`),
+/// with the workload that they belong to.
+fn cells<'a>(survey: &'a Survey, mode: &str) -> impl Iterator<Item = (Part, &'a Cell)> {
     let of = |part| Some((part, find(survey, part, |factors| factors.durability == mode)?));
-    of(Part::Need).or_else(|| of(Part::OtherModes))
+    [Part::Need, Part::Again].map(of).into_iter().flatten()
+}
+
+/// Returns the verdict on `durability` that `survey.json` stored.
+fn stored_mode<'a>(record: &'a Record, durability: &str) -> Option<&'a ModeVerdict> {
+    record.summary.verdict.as_ref()?.modes.iter().find(|mode| mode.durability == durability)
 }
 
 fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
@@ -320,12 +329,13 @@ fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
 /// Returns each rate at which `mode` was measured, in records per second and in ascending order,
 /// with its p50.
 pub(crate) fn p50_by_rate(survey: &Survey, mode: &str) -> Vec<(f64, Figure)> {
-    let own = Slice::all(cell(survey, mode).map(|(_, cell)| cell)).into_iter().flatten();
+    let own = cells(survey, mode).flat_map(|(_, cell)| Slice::all(Some(cell))).flatten();
     let trials = survey.record.trials.iter().filter(|slice| slice.durability == mode).cloned();
     let mut by_rate = BTreeMap::<u64, Vec<Slice>>::new();
     own.chain(trials)
         .for_each(|slice| by_rate.entry(slice.rate_per_s as u64).or_default().push(slice));
-    by_rate.iter().filter_map(|(rate, slices)| Some((*rate as f64, p50_of(slices)?))).collect()
+    let p50 = |slices: &[Slice]| Figure::of(&slices.iter().map(Slice::p50_ms).collect::<Vec<_>>());
+    by_rate.iter().filter_map(|(rate, slices)| Some((*rate as f64, p50(slices)?))).collect()
 }
 
 /// Returns the verdict on the `run` of one durability mode. `trials` has the outcomes of any later
@@ -379,24 +389,25 @@ fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trial
     }
 }
 
-fn mode(
-    survey: &Survey,
-    findings: &Findings,
-    need: &Need,
-    durability: &str,
-    trials: Trials,
-) -> ModeVerdict {
-    let own = cell(survey, durability).and_then(|(part, cell)| run(survey, part, cell));
-    let mut mode = judged(survey, durability, own, trials);
+/// Returns the run with the worse outcome or, if the outcomes agree, with the higher p99.
+fn worse(one: ModeVerdict, other: ModeVerdict) -> ModeVerdict {
+    let rank = |mode: &ModeVerdict| (mode.outcome, mode.p99_ms.map(|p99| p99.value));
+    if rank(&other) > rank(&one) { other } else { one }
+}
+
+fn mode(survey: &Survey, need: &Need, durability: &str, trials: Trials) -> ModeVerdict {
+    let runs = cells(survey, durability).filter_map(|(part, cell)| run(survey, part, cell));
+    let each = runs.map(|run| judged(survey, durability, Some(run), trials));
+    let mut mode = each.reduce(worse).unwrap_or_else(|| judged(survey, durability, None, trials));
     let record = &survey.record;
-    let mut stored = record.summary.verdict.iter().flat_map(|verdict| &verdict.modes);
+    let stored = stored_mode(record, durability);
     if let Some(capacity) = &record.capacity {
         mode.highest_bytes_per_s = capacity.holds_bytes_per_s;
         mode.exceeded_at_bytes_per_s = capacity.fails_bytes_per_s;
         mode.is_search_unfinished = capacity.is_at_least;
         mode.limited_by = capacity.limiting_trial().and_then(Trial::limited_by);
     } else if record.short_steps.len() < record.trials.len()
-        && let Some(stored) = stored.find(|stored| stored.durability == durability)
+        && let Some(stored) = stored
     {
         // An earlier release searched with short repeats (slices), which the current rules cannot
         // judge, so copy its stored answer.
@@ -407,21 +418,19 @@ fn mode(
     } else if record.profile().has_own_brokers {
         let all = self::trials(record, need, &mode);
         let Bracket { lower, upper, .. } = Bracket::of(&all);
-        let max_throughput =
-            mode_named(durability).and_then(|mode| findings.peak(mode)).and_then(Peak::typical);
         mode.highest_bytes_per_s = lower.map(|trial| trial.bytes_per_s);
         mode.exceeded_at_bytes_per_s = upper.map(|trial| trial.bytes_per_s);
         mode.is_search_unfinished = lower
             .zip(upper)
             .is_none_or(|(lower, upper)| upper.bytes_per_s > SETTLED * lower.bytes_per_s);
-        let at_maximum = max_throughput.and_then(|(_, decision)| decision.limits.first());
+        // Earlier releases also measured the maximum throughput, and named its bottleneck.
+        let has_maxima = record.results.iter().any(|name| name.contains(MAXIMA_PREFIX));
         mode.limited_by = mode.limited_by.or_else(|| match upper {
             Some(trial) => trial.limited_by(),
-            None => at_maximum.map(|row| limits::in_words(row.name)),
+            None => stored.filter(|_| has_maxima)?.limited_by.clone(),
         });
     }
-    mode.during_rebuild = find(survey, Part::Rebuild, |factors| factors.durability == durability)
-        .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?));
+    mode.during_rebuild = stored.and_then(|stored| stored.during_rebuild);
     mode
 }
 
@@ -474,14 +483,26 @@ fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decisi
     }
 }
 
-fn rebuilt(run: Run<'_>) -> Option<Rebuilt> {
-    let readers = run.cell.readers.as_ref().filter(|readers| !readers.rebuilds.is_empty())?;
-    let latency = readers.rebuild_latency.as_ref()?.during.clone();
-    let whole = Slice::of_repeat(run.cell, run.repeat);
-    let tail = Tail::of_part(&Slice { latency, missing_records: 0, ..whole });
-    let took_s =
-        readers.rebuilds.iter().try_fold(0.0, |most, rebuild| Some(rebuild.took_s?.max(most)));
-    let outcome =
-        Decision::of(run.record, &Evidence::of_rebuild(run, &tail, took_s.is_some())).outcome;
-    Some(Rebuilt { outcome, p99_ms: tail.records.quantile_ms(0.99), took_s })
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use Outcome::{Fails, Holds, Inconclusive};
+
+    #[test]
+    fn the_worse_run_has_the_worse_outcome_or_else_the_higher_p99() {
+        let run = |(outcome, p99_ms): (Outcome, Option<f64>)| ModeVerdict {
+            outcome,
+            p99_ms: p99_ms.map(|value| Estimate { value, range: None, rounds: 1 }),
+            ..ModeVerdict::default()
+        };
+        for (better, expected) in [
+            ((Holds, Some(9.0)), (Inconclusive, None)),
+            ((Inconclusive, Some(9.0)), (Fails, Some(5.0))),
+            ((Holds, Some(5.0)), (Holds, Some(9.0))),
+        ] {
+            for found in [worse(run(better), run(expected)), worse(run(expected), run(better))] {
+                assert_eq!((found.outcome, found.p99_ms.map(|p99| p99.value)), expected);
+            }
+        }
+    }
 }

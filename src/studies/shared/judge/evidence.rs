@@ -7,7 +7,7 @@ use super::account::Account;
 use super::drive_use::Sustained;
 use super::fetch_cycle::FetchCycle;
 use super::lateness::{Lateness, ReadWait};
-use super::queues::{Lag, Queue, Run};
+use super::queues::{Queue, Run};
 use super::standstill::{Standstill, write_back_pause_s};
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
@@ -175,6 +175,8 @@ pub(super) struct Outside {
     /// generator.
     pub(super) is_always_late: bool,
     pub(super) is_driver_the_limit: bool,
+    /// Whether the producers had to wait for responses before they could send.
+    pub(super) had_full_windows: bool,
     /// Whether requests spent most of their time in transit to an existing cluster.
     pub(super) is_in_transit: bool,
     pub(super) is_on_hosts: bool,
@@ -319,10 +321,11 @@ impl Evidence {
             wait,
             view: cell.client_view().cloned().unwrap_or_default(),
             response_ms: cell.latency.acknowledged_service.mean_ns.map(|ns| ns / 1e6),
-            few_producers: FewProducers::of(run, is_mostly_in_transit(run)),
+            few_producers: FewProducers::of(run, sync_ms, is_mostly_in_transit(run)),
             outside: Outside {
                 is_always_late: is_always_late(run),
                 is_driver_the_limit: cell.differs_in("driver"),
+                had_full_windows: windows_were_full(cell),
                 is_in_transit: is_mostly_in_transit(run),
                 is_on_hosts: survey.is_on_hosts(),
                 producers_cut_by: match &record.cluster {
@@ -400,23 +403,6 @@ impl Evidence {
                 && control.expected_late_seconds >= LATE_SECONDS_EXPECTED
         })
     }
-
-    /// Builds the evidence for a run with a replica rebuild. `tail` has the records that were
-    /// scheduled while the replica was copied.
-    ///
-    /// The outage before the rebuild always leaves a backlog, so only records that were never
-    /// acknowledged count as falling behind.
-    pub(crate) fn of_rebuild(run: Run<'_>, tail: &Tail<'_>, has_ended: bool) -> Evidence {
-        let counts = &run.cell.counts;
-        let missing = counts.unanswered_records + counts.unsent_records;
-        let lag = Lag::Acknowledged(1.0 - missing as f64 / counts.due_records as f64);
-        Evidence {
-            producers: if missing > 0 { Queue::Grew(lag) } else { Queue::Level },
-            followers: if has_ended { Queue::Level } else { Queue::Unclear(Lag::OutOfSync) },
-            lateness: run.need.limit_ms().map(|ms| Lateness::of(ms, tail, None)),
-            ..Evidence::default()
-        }
-    }
 }
 
 fn flaw(run: Run<'_>) -> Option<Flaw> {
@@ -444,7 +430,7 @@ fn flaw(run: Run<'_>) -> Option<Flaw> {
     {
         Some(if run.read_fraction() == 0.0 { Flaw::Untimed } else { Flaw::Unread })
     } else {
-        (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
+        (planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
     }
 }
 

@@ -29,9 +29,6 @@ pub(crate) struct Round {
     /// broker machine and of the load generator's machine.
     pub(crate) usage: Usage,
     pub(crate) driver_thread: Option<f64>,
-    /// The fraction of a single machine's CPU time that the run used, including the kernel threads
-    /// that did its I/O.
-    pub(crate) machine_cpus: Option<f64>,
     pub(crate) cycle: FetchCycle,
     /// The milliseconds that one sync takes on the idle disk. `round_trip_ms` is the longest round
     /// trip between the nodes, as in [`Evidence`].
@@ -42,13 +39,10 @@ pub(crate) struct Round {
     /// The fraction of a `page-cache` run's total time that was spent on write-back after the load
     /// had ended.
     pub(crate) writing_back: Option<f64>,
-    /// The part of `writing_back` during which the brokers were still working off the producers'
-    /// backlog.
-    pub(crate) draining: f64,
 }
 
 impl Round {
-    /// Reads one round from `repeat`. The caller fills in `of_disk`, `writing_back` and `draining`.
+    /// Reads one round from `repeat`. The caller fills in `of_disk` and `writing_back`.
     pub(crate) fn of(survey: &Survey, result: &RunResult, cell: &Cell, repeat: &Repeat) -> Round {
         let record = &survey.record;
         let mut usage = Usage::of(record, result, cell, repeat);
@@ -65,13 +59,11 @@ impl Round {
         }
         let cycle = FetchCycle::of(result, cell, 1e6 * record.megabytes(repeat.achieved_per_s));
         let is_synced = cell.factors.durability != PageCache.name();
-        // Earlier releases did not store the time of an idle sync. Use a tiny value, which marks
-        // the mode as synced but explains no wait.
+        // If the time of an idle sync is unknown, use a tiny value, which marks the mode as synced
+        // but explains no wait.
         let sync_ms = record.drive.sync_ms().or(Some(f64::MIN_POSITIVE)).filter(|_| is_synced);
         Round {
             driver_thread: most("driver", "busiest_thread_runnable"),
-            machine_cpus: most("broker", "machine_busy_share")
-                .map(|busy| busy - usage.other_processes),
             usage: Usage { brokers, load_generator: generator, ..usage },
             cycle,
             sync_ms: sync_ms.unwrap_or(0.0),
@@ -94,13 +86,11 @@ impl Round {
         // Disk I/O costs CPU time too, so on starved CPUs the probes measure the CPUs' limit and
         // not the disk's.
         let is_starved = is_broker_busy || is_driver_busy || usage.busy_alone() >= Some(SATURATED);
-        // Do not blame the disk for a slow write-back if CPU time was short. The load generator's
-        // threads perform the write-back, and busy CPUs can cause the backlog that drains during
-        // it.
+        // Do not blame the disk for a slow write-back if the load generator's threads, which perform
+        // it, were short of CPU time.
         let has_disk = !record.drive.is_memory;
         let could_write_back = has_disk && !is_driver_busy && !is_throttled;
-        let excused = if is_starved { self.draining } else { 0.0 };
-        let has_lagged = could_write_back && self.writing_back >= Some(WRITE_BACK_BOUND + excused);
+        let has_lagged = could_write_back && self.writing_back >= Some(WRITE_BACK_BOUND);
         // If the load wrote far faster than the probe, the probe hit a limit that does not apply to
         // the load.
         let drive_share = self.of_disk.filter(|fraction| has_disk && *fraction <= FAR_BEYOND);

@@ -35,7 +35,12 @@ pub(crate) enum Wait {
 impl Wait {
     /// Names the wait of the records around the p99 of `slice`, which is a repeat of `cell`.
     pub(crate) fn of(survey: &Survey, cell: &Cell, slice: &Slice) -> Option<Wait> {
-        let name = slice.slowest_stage.as_deref()?;
+        let mut name = slice.slowest_stage.as_deref()?;
+        if name == Stage::ScheduleLag.name() && windows_were_full(cell) {
+            // The sends waited for earlier responses, so name what those responses waited for.
+            let Some(of_responses) = slowest_after_sending(cell) else { return Some(Wait::Window) };
+            name = of_responses;
+        }
         let stage = Stage::ALL.into_iter().find(|stage| stage.name() == name)?;
         let latency = &slice.latency;
         let p99_ns = latency.percentiles_ns.get("p99").copied().or(latency.max_ns)?;
@@ -105,6 +110,14 @@ impl Wait {
             Wait::Window => "full producer windows (slow responses)",
         }
     }
+}
+
+/// Returns the stage in which the records near the p99 spent the most time once they were sent.
+fn slowest_after_sending(cell: &Cell) -> Option<&str> {
+    let band = cell.stage_bands.iter().find(|band| band.percentile == "p99")?;
+    let before = [Stage::ScheduleLag, Stage::Linger].map(Stage::name);
+    let after = band.mean_ns.iter().filter(|(name, _)| !before.contains(&name.as_str()));
+    after.max_by_key(|(_, ns)| **ns).map(|(name, _)| name.as_str())
 }
 
 /// Returns the longest round trip that was emulated, or measured between hosts.

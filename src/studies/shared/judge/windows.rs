@@ -29,12 +29,12 @@ pub(super) struct FewProducers {
 }
 
 impl FewProducers {
-    pub(super) fn of(run: Run<'_>, is_in_transit: bool) -> Option<FewProducers> {
+    /// `sync_ms` is the duration of one sync on the idle disk, or 0 if the brokers do not sync.
+    pub(super) fn of(run: Run<'_>, sync_ms: f64, is_in_transit: bool) -> Option<FewProducers> {
         let Run { need, record, result, cell, repeat, .. } = run;
-        let view = cell.client_view()?;
         let service = &cell.latency.acknowledged_service;
         let setting = |key: &str| result.workload.load.get(key)?.as_f64();
-        let fastest_ms = view.fastest_response_ms?;
+        let fastest_ms = fastest_healthy_ms(run, sync_ms)?;
         let trip_ms = fastest_ms.min(1e3 * round_trips_s(record).0);
         // Kafka serves the requests of a connection one at a time, so each also waits for those before it.
         let is_serial = cell.factors.system == SystemKind::Kafka.name() && !is_in_transit;
@@ -44,12 +44,7 @@ impl FewProducers {
             queued = queued.min(record.partitions().div_ceil(record.brokers().max(1)).into());
         }
         let alone_ms = |ns: f64| trip_ms + (ns / 1e6 - trip_ms) / queued;
-        let is_healthy = view.throttled_responses == 0
-            && view.refusals.is_empty()
-            && view.leader_changes.is_empty()
-            && view.isr_shrinks.is_empty()
-            && culprit(view).is_none();
-        if !(is_healthy && windows_were_full(cell) && need.allows(fastest_ms))
+        if !(windows_were_full(cell) && need.allows(fastest_ms))
             || alone_ms(service.mean_ns?) > SLOWDOWN_MAX * fastest_ms
         {
             return None;
@@ -89,4 +84,26 @@ impl FewProducers {
         let enough = ((MARGIN * least).ceil() as u32).min(PRODUCERS_MAX);
         Some(FewProducers { are_the_users, enough, linger_ms })
     }
+}
+
+/// Returns the response time of the idle brokers in milliseconds. Returns `None` if it is unknown,
+/// or if a fault may have filled the producers' windows.
+fn fastest_healthy_ms(run: Run<'_>, sync_ms: f64) -> Option<f64> {
+    let Run { need, record, result, cell, repeat, .. } = run;
+    if let Some(view) = cell.client_view() {
+        let is_healthy = view.throttled_responses == 0
+            && view.refusals.is_empty()
+            && view.leader_changes.is_empty()
+            && view.isr_shrinks.is_empty()
+            && culprit(view).is_none();
+        return view.fastest_response_ms.filter(|_| is_healthy);
+    }
+    // The result of ackmark's brokers has only the responses under load, which are all slow in an
+    // overload. The sync and the round trips that every write needs are a lower bound.
+    let (client_trip_s, replica_trip_s) = round_trips_s(record);
+    let trips_s = client_trip_s + if need.acks == "all" { replica_trip_s } else { 0.0 };
+    let measured_ms = cell.latency.acknowledged_service.min_ns? as f64 / 1e6;
+    let has_producers = result.workload.load.get("producers")?.as_u64()? > 0;
+    let is_healthy = run.followers().lag().is_none() && repeat.counts.failed_records == 0;
+    (has_producers && is_healthy).then_some(measured_ms.min(sync_ms + 1e3 * trips_s))
 }

@@ -27,6 +27,7 @@ pub(crate) fn label(record: &Record, part: Part, mode: &str) -> String {
     let whose = match (record.system(), part) {
         (System::Ackmark, Part::Fast) => return format!("{} under fast", mode_label(mode)),
         (_, Part::Lowered) => return format!("{} at the lighter load", mode_label(mode)),
+        (_, Part::Again) => return format!("{}, second run", mode_label(mode)),
         (_, Part::Fast) => "fast control",
         (System::Ackmark, _) => return mode_label(mode).to_owned(),
         (System::Existing, _) => "The cluster",
@@ -39,7 +40,8 @@ pub(crate) fn label(record: &Record, part: Part, mode: &str) -> String {
     }
 }
 
-/// Describes the producers. Returns `None` if they are the default ones for ackmark's brokers.
+/// Describes the producers. Returns `None` for those that earlier releases chose for ackmark's
+/// brokers.
 pub(crate) fn producers(survey: &Survey) -> Option<String> {
     let result = survey.result(Part::Need).or(survey.result(Part::Control))?;
     let need = survey.record.need.as_ref()?;

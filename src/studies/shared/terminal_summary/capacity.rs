@@ -61,7 +61,7 @@ pub(super) fn answer(
             trial
                 .explanation
                 .iter()
-                .flat_map(|explanation| busy::lines(survey, &explanation.usage, mode, false)),
+                .flat_map(|explanation| busy::lines(survey, &explanation.usage, mode)),
         );
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());

@@ -1,10 +1,10 @@
-//! Builds the report section "Details of the runs", with the facts about a survey's runs that
+//! Builds the report section "Details of the runs", with the facts about a verdict's runs that
 //! neither its summary nor its stored tables have.
 //!
 //! Nothing here states a verdict's outcome or names its limit, since the summary does that.
 
 use super::lines::{Line, stacked};
-use super::{WIDTH, cuts, labelled, plain};
+use super::{WIDTH, labelled};
 use crate::analysis::report::document::{Block, Entry, Table};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::culprit::culprit;
@@ -20,7 +20,9 @@ use crate::studies::shared::judge::limits::FETCH_QUOTA;
 use crate::studies::shared::judge::outcome::Reason;
 use crate::studies::shared::judge::queues::Queue;
 use crate::studies::shared::need::{Need, Outcome};
-use crate::studies::shared::questions::{capacity, counted, preset, reasons, rolls, system};
+use crate::studies::shared::questions::{
+    capacity, counted, mode_label, preset, reasons, rolls, system,
+};
 use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::summary::{Summary, number};
 use crate::studies::shared::workloads::{Part, mode_named};
@@ -29,9 +31,7 @@ pub(crate) fn section(survey: &Survey, summary: &Summary) -> Block {
     let blocks = match (&summary.verdict, &survey.record.capacity) {
         (Some(verdict), Some(found)) => of_search(survey, verdict, found),
         (Some(verdict), None) => of_verdict(survey, verdict),
-        (None, _) => {
-            vec![labelled(plain::details(survey, &summary.findings, &cuts(survey, summary)))]
-        }
+        (None, _) => Vec::new(),
     };
     Block::section("Details of the runs", blocks)
 }
@@ -70,6 +70,9 @@ fn of_verdict(survey: &Survey, verdict: &Verdict) -> Vec<Block> {
     });
     let mut lines = vec![("Try", stacked(tried))];
     lines.extend(mode.run.iter().flat_map(|run| of_run(record, &verdict.need, mode, run)));
+    if verdict.deciding_modes().len() > 1 {
+        lines.insert(0, ("Mode", Some(mode_label(&mode.durability).to_owned())));
+    }
     let mut blocks = vec![runs(record, verdict).into(), labelled(lines)];
 
     let may_fast_help = mode

@@ -2,16 +2,18 @@
 
 use super::lines::{self, Line, stacked};
 use super::{busy, delay, shares};
-use crate::analysis::report::document::Block;
+use crate::analysis::report::document::{Block, Entry, Table};
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::findings::verdict::{ModeVerdict, Verdict};
 use crate::studies::shared::judge::advice::{Change, Effect};
 use crate::studies::shared::judge::outcome::Reason;
 use crate::studies::shared::judge::queues::Lag;
 use crate::studies::shared::need::{Need, Outcome};
+use crate::studies::shared::questions::verdict::outcomes;
 use crate::studies::shared::questions::{mode_label, reasons};
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::summary::{capitalised, number};
+use crate::studies::shared::workloads::Part;
 
 const STEPS_MAX: usize = 2;
 const FAST: &str = "the brokers' fastest settings (--set\u{a0}preset=fast)";
@@ -20,7 +22,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     let need = &verdict.need;
     let headline = format!(
         "{}: {} MB/s{}{}{}.",
-        verdict.outcome.name().to_uppercase(),
+        outcomes(verdict),
         number(need.bytes_per_s / 1e6),
         lines::p99_limit(need),
         shares::scope(&survey.record),
@@ -34,8 +36,9 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     let explanation = mode.explanation.as_ref();
 
     let tested = lines::tested(survey, need, &mode.durability);
+    let twice = if survey.result(Part::Again).is_some() { "twice " } else { "" };
     let mut lines = vec![match run {
-        Some(run) => ("Tested", Some(format!("{tested}, for {:.0} s", run.measured_s))),
+        Some(run) => ("Tested", Some(format!("{tested}, {twice}for {:.0} s", run.measured_s))),
         None if !survey.record.shares().is_empty() => ("Planned", Some(tested)),
         None => (if survey.results.is_empty() { "Not run" } else { "Tested" }, Some(tested)),
     }];
@@ -43,7 +46,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     if let Some(explanation) = explanation {
         lines.push(("Limit", explanation.limit_words.clone()));
         lines.push(("Delay", run.and_then(|run| delay::line(&survey.record, need, run))));
-        lines.extend(busy::lines(survey, &explanation.usage, &mode.durability, false));
+        lines.extend(busy::lines(survey, &explanation.usage, &mode.durability));
     }
     lines.extend(lines::problems(survey, need, run, None, explanation));
     if let (Some(sign), Some(run)) = (survey.record.stop(), run)
@@ -51,7 +54,8 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     {
         lines.push(("Stopped", Some(format!("early, to protect other clients: {sign}"))));
     }
-    let others = others.iter().map(|other| {
+    let has_others = !others.is_empty();
+    let others = others.iter().filter(|other| other.outcome != Outcome::Holds).map(|other| {
         format!("{} {}: {}", mode_label(&other.durability), other.outcome.name(), result(other))
     });
     lines.push((
@@ -63,12 +67,43 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
         lines.push(("Untested", run.map(untested)));
     }
     lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
-    let sentence =
-        format!("{}{}.", capitalised(result(mode)), latency(need, mode).unwrap_or_default());
-    let mut blocks =
-        vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])];
+    let mut blocks = if has_others && deciding.iter().any(|mode| mode.run.is_some()) {
+        let label = mode_label(&mode.durability);
+        let sentence = format!("With {label}, {}. The lines below are about {label}.", result(mode));
+        vec![Block::Headline(headline), table(survey, verdict).into(), Block::Paragraph(sentence)]
+    } else {
+        let latency = latency(need, mode).unwrap_or_default();
+        let sentence = format!("{}{latency}.", capitalised(result(mode)));
+        vec![Block::group(vec![Block::Headline(headline), Block::Paragraph(sentence)])]
+    };
     blocks.extend(shares::table(survey, verdict.outcome));
     (blocks, lines)
+}
+
+/// Builds the table with a row for each requested mode.
+fn table(survey: &Survey, verdict: &Verdict) -> Table {
+    let need = &verdict.need;
+    let mut table = Table::new(&[""])
+        .words(&["verdict"])
+        .numbers(&["p50, ms", "p99, ms", "% late"])
+        .words(&["limit"]);
+    let mut p99s = Vec::new();
+    for mode in verdict.modes.iter().filter(|mode| need.is_decided_by(&mode.durability)) {
+        // A run whose latency means nothing gets none here either.
+        let run = mode.run.as_ref().filter(|_| latency(need, mode).is_some());
+        let p99 = run.and(mode.p99()).map(|p99| Figure { marked: false, ..p99 });
+        p99s.extend(p99);
+        table.push([
+            Entry::from(mode_label(&mode.durability)),
+            mode.outcome.name().into(),
+            run.and_then(|run| run.p50_ms).map(number).into(),
+            p99.map(Figure::text).into(),
+            run.and_then(|run| run.late_percent).map(|percent| number(percent.value)).into(),
+            mode.named_limit().unwrap_or_default().into(),
+        ]);
+    }
+    let of_runs = survey.result(Part::Again).map(|_| "Each row is the worse of the mode's two runs");
+    table.with_note(of_runs.into_iter().chain(Figure::legend(&p99s)).collect::<Vec<_>>().join("; "))
 }
 
 fn result(mode: &ModeVerdict) -> &str {

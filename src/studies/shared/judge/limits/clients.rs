@@ -375,7 +375,7 @@ fn threads_flag(run: &Shortfall<'_>) -> String {
 /// Returns whether the load generator was free to send. With full in-flight windows, it is late
 /// only because the brokers are.
 fn was_free(run: &Shortfall<'_>) -> bool {
-    run.seen.wait != Some(Wait::Window)
+    run.seen.wait != Some(Wait::Window) && !run.seen.outside.had_full_windows
 }
 
 fn is_end_to_end(run: &Shortfall<'_>) -> bool {
