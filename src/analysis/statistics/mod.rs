@@ -44,16 +44,6 @@ pub(crate) fn mean_interval(values: &[f64]) -> Option<(f64, f64)> {
     arithmetic_interval(&logs).map(|(low, high)| (low.exp(), high.exp()))
 }
 
-/// Returns the factor by which the mean of a second run may differ from this run's, with 95 %
-/// confidence. `parts` holds the value measured in each part of this run.
-pub(crate) fn repeat_factor(parts: &[f64]) -> Option<f64> {
-    let count = parts.len() as f64;
-    let spread = parts.iter().std_dev() / parts.iter().mean();
-    // The variance is doubled, because the means of this run and of a second run both vary.
-    Some((t_95(count - 1.0)? * spread * (2.0 / count).sqrt()).exp())
-        .filter(|factor| factor.is_finite())
-}
-
 /// Returns the difference that two single values with the same mean exceed by chance in 5 % of
 /// cases. The variance is pooled from within each of the `groups`.
 pub(crate) fn chance_difference(groups: &[&[f64]]) -> Option<f64> {

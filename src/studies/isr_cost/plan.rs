@@ -12,7 +12,7 @@ use crate::config::units::show_duration;
 use crate::config::workload::Cluster;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode;
-use crate::studies::shared::outage::{AWAY_MAX, LAG_LIMIT, LEAD_MS, STEP_MAX};
+use crate::studies::isr_cost::outage::{AWAY_MAX, LAG_LIMIT, LEAD_MS, STEP_MAX};
 use crate::studies::shared::settings::{self, is_of_load};
 
 pub(super) const LAG_LIMIT_KEY: &str = "replica_lag_time_max";

@@ -1,9 +1,7 @@
 //! Holds what the studies have in common: planning, judging, storing and reporting.
 //!
-//! A study measures in two ways. A *slice* is one short repeat of a workload; medians are an
-//! [`estimate`] from the undisturbed [`slices`]. An *unbroken run* is one long, continuous load; a
-//! [`tail`] latency, a throughput and the [`judge`]'s verdict on a [`need`] come from those, and a
-//! series of verdicts gives a [`capacity`].
+//! An *unbroken run* is one long, continuous load. A [`tail`] latency and the [`judge`]'s verdict on
+//! a [`need`] come from those, and a series of verdicts gives a [`capacity`].
 //!
 //! [`plan`] sizes the load of a [`request`], and [`workloads`] writes it as TOML. [`budget`] sets
 //! the length of the unbroken runs, and [`schedule`] fills the remaining time with rounds of slices.
@@ -29,7 +27,6 @@ pub(super) mod machine;
 pub(super) mod memory;
 pub(crate) mod need;
 mod notes;
-pub(crate) mod outage;
 pub(crate) mod page;
 pub(crate) mod plan;
 pub(super) mod pool;

@@ -1,12 +1,6 @@
-//! Computes latency percentiles, with their ranges, over the pooled records of many slices (short
-//! repeats).
-//!
-//! Tail latency comes from a few stalls, and each stall falls into one slice. The range is
-//! therefore bootstrapped by resampling whole slices.
+//! Computes latency percentiles over the pooled records of several slices (repeats).
 
-use super::estimate::{Estimate, ROUNDS_MIN};
 use super::slices::Slice;
-use crate::analysis::statistics::bootstrap;
 use crate::analysis::statistics::pooled::Pooled;
 use crate::runtime::measure::histogram::LatencyHistogram;
 
@@ -89,28 +83,9 @@ impl Pool {
         // Assume the best case, in which the waiting records were the last to be scheduled.
         let waited_ms =
             self.waiting.map(|(records, per_s)| 1e3 * (records as f64 - beyond) / per_s);
-        let answered_ms = self.weighted_ms(quantile, &vec![1; self.records.histogram_count()]);
+        // The slowest acknowledged record stands in for the unacknowledged ones.
+        let ns = self.records.quantile(quantile, &vec![1; self.records.histogram_count()]);
+        let answered_ms = ns.zip(self.slowest_ns).map(|(ns, slowest)| ns.min(slowest) as f64 / 1e6);
         answered_ms.into_iter().chain(waited_ms.filter(|ms| *ms > 0.0)).reduce(f64::max)
-    }
-
-    /// Returns the latency at `quantile` when each slice is counted as many times as its entry in
-    /// `weights`. The slowest acknowledged record stands in for the unacknowledged ones.
-    fn weighted_ms(&self, quantile: f64, weights: &[u64]) -> Option<f64> {
-        let ns = self.records.quantile(quantile, weights)?;
-        Some(ns.min(self.slowest_ns?) as f64 / 1e6)
-    }
-
-    /// Estimates the latency at `quantile`, in milliseconds. As in [`Estimate::of`], the range is
-    /// where another survey's value is expected.
-    pub(crate) fn estimate(&self, quantile: f64) -> Option<Estimate> {
-        if !self.supports(quantile) {
-            return None;
-        }
-        let value = self.quantile_ms(quantile)?;
-        let rounds = self.records.histogram_count();
-        let figure = |weights: &[u64]| self.weighted_ms(quantile, weights).unwrap_or(value);
-        let (low, high) = bootstrap::prediction_interval(rounds, &figure);
-        let range = (rounds >= ROUNDS_MIN).then_some((low.min(value), high.max(value)));
-        Some(Estimate { value, range, rounds })
     }
 }

@@ -1,17 +1,10 @@
-//! Defines a slice, which is one short repeat at a fixed rate, and the rule by which disturbed
-//! slices are excluded.
-//!
-//! The rule looks only at what else happened on the host during the slice, never at the slice's
-//! latency.
+//! Defines a slice, which is one repeat at a fixed rate, and the ways in which the host can disturb
+//! one.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::analysis::results::schema::{Cell, Counts, Latency, Repeat, Status};
-
-/// Even if the host disturbed all slices (short repeats), the least disturbed one in every
-/// `KEPT_MIN` is kept, and at least `KEPT_MIN` slices if there are that many.
-const KEPT_MIN: usize = 3;
 
 /// One kind of disturbance on the host, with the limit above which a slice counts as disturbed.
 #[derive(Clone, Copy, Debug)]
@@ -146,23 +139,4 @@ impl Cause {
 pub(crate) fn disturbance(contamination: &Value, is_max_throughput: bool) -> f64 {
     let causes = CAUSES.iter().filter(|cause| cause.applies(is_max_throughput));
     causes.map(|cause| cause.level(contamination)).fold(0.0, f64::max)
-}
-
-/// Returns, for each short repeat (slice) of one measurement, whether it counts. The undisturbed
-/// slices count or, if those are too few, the least disturbed ones.
-pub(crate) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_max_throughput: bool) -> Vec<bool> {
-    let levels: Vec<_> = all.map(|seen| disturbance(seen, is_max_throughput)).collect();
-    let mut sorted = levels.clone();
-    sorted.sort_by(f64::total_cmp);
-    let fewest = (levels.len() / KEPT_MIN).max(KEPT_MIN);
-    let limit = sorted.get(fewest - 1).map_or(f64::INFINITY, |level| level.max(1.0));
-    levels.iter().map(|level| *level <= limit).collect()
-}
-
-/// Replaces with `None` the slices that are excluded because the host disturbed them. Positions are
-/// kept, so that slices of the same round can be paired.
-pub(crate) fn undisturbed(slices: &[Option<Slice>]) -> Vec<Option<&Slice>> {
-    let mut kept =
-        kept(slices.iter().flatten().map(|slice| &slice.contamination), false).into_iter();
-    slices.iter().map(|slice| slice.as_ref().filter(|_| kept.next() == Some(true))).collect()
 }

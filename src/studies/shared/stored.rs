@@ -1,7 +1,7 @@
 //! Saves and loads a survey. `OUT/survey/TIME` holds `survey.json`, the HTML report and the
 //! workload files. The results are ordinary result folders in `OUT/WORKLOAD/TIME`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -11,13 +11,11 @@ use super::budget::WriteCap;
 use super::capacity::Capacity;
 use super::capacity::trial::Trial;
 use super::disk_probes::Drive;
-use super::findings::verdict::Verdict;
 use super::need::{Finding, Need};
-use super::outage::{Outage, Timeline};
 use super::page;
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::questions::earlier::StoredSummary;
 use super::record_file::{ReadError, RecordFile};
-use super::schedule::Step;
 use super::slices::Slice;
 use super::summary::Summary;
 use super::system::{Profile, System};
@@ -34,6 +32,7 @@ use crate::studies::drive::harm::Sign;
 use crate::studies::drive::shares::Share;
 use crate::studies::drive::shares::whole::ShareFigures;
 use crate::studies::survey::experiment::Experiment;
+use crate::studies::survey::findings::Curve;
 
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
@@ -61,6 +60,10 @@ struct Document<'a> {
     record: &'a Record,
     /// The answers, with their tables and warnings.
     summary: &'a Summary,
+    /// The latency against the load, for each side and `acks`. Only a survey without `--need` has
+    /// it, and earlier releases did not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    curves: Option<&'a [Curve]>,
 }
 
 /// Returns the JSON Schema (draft 7) of `survey.json`. It requires only the keys that every release
@@ -87,8 +90,7 @@ pub(crate) struct Record {
     pub(crate) plan: Plan,
     /// The number of distinct devices that hold the three brokers' data.
     pub(crate) devices: usize,
-    /// The bytes per second per replica that the disks wrote without brokers, in each round of the
-    /// throughput workloads.
+    /// The bytes per second per replica that the disks wrote without brokers, in each round.
     pub(crate) disk_bytes_per_s: Vec<f64>,
     // The warnings about the survey as a whole.
     #[serde(flatten, with = "super::notes")]
@@ -108,23 +110,6 @@ pub(crate) struct Record {
     /// The load and the sides of a survey without `--need`. Earlier releases did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) experiment: Option<Experiment>,
-    /// The timing of the injected outage of the followers.
-    #[serde(default)]
-    pub(crate) outage: Option<Outage>,
-    /// The course of one outage under `acks=1`.
-    #[serde(default)]
-    pub(crate) timeline: Option<Timeline>,
-    /// For each `page-cache` run at maximum throughput, the seconds from the end of its load until
-    /// its data was on disk.
-    #[serde(default)]
-    pub(crate) write_back_s: Vec<f64>,
-    /// As `write_back_s`, for the runs with keyed records on many partitions.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) keyed_write_back_s: Vec<f64>,
-    /// The short measurements (slices) of the bare writer, which writes the load to the disk
-    /// without brokers, by the name of the workload that it is compared with.
-    #[serde(default)]
-    pub(crate) bare: BTreeMap<String, Vec<Slice>>,
     /// The run of the bare writer (the disk without brokers) at the required load. This runs only
     /// after the brokers have missed the p99 limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -158,8 +143,8 @@ pub(crate) struct Record {
     /// verdict on Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) control_write_back_s: Option<f64>,
-    /// As `need_write_back_s`, for the runs that test the verdict's advice, by the name of their
-    /// workload.
+    /// As `need_write_back_s`, for the second run of several modes and for the runs that test the
+    /// verdict's advice, by the name of their workload.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) advice_write_back_s: BTreeMap<String, f64>,
     /// The version of Apache Kafka, if the survey started Kafka's brokers.
@@ -178,16 +163,8 @@ pub(crate) struct Record {
     /// `--need`.
     #[serde(default)]
     pub(crate) write_cap: Option<WriteCap>,
-    /// The workloads that ran more briefly or less often than `--budget` allowed, because of
-    /// `--max-write`. Absent with `--need`, in a survey that ended early, and in earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) limited_by_max_write: Option<BTreeSet<String>>,
-    /// The workloads at maximum throughput for which the free space allowed fewer bytes than
-    /// `--max-write`. If one of their runs was cut off, the free space was the cause.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) bounded_by_free_space: BTreeSet<String>,
-    /// The verdict as it was stored. An old verdict that was based on short repeats (slices) is
-    /// shown unchanged, because the current rules judge only continuous runs.
+    /// The answers as they were stored, from which the measurements that only an earlier release
+    /// made are shown.
     #[serde(default, skip_serializing)]
     #[cfg_attr(test, schemars(skip))]
     pub(crate) summary: StoredSummary,
@@ -216,11 +193,6 @@ pub(crate) enum Method {
     Staircase,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct StoredSummary {
-    pub(crate) verdict: Option<Verdict>,
-}
-
 #[derive(Debug)]
 pub(crate) struct Survey {
     pub(crate) record: Record,
@@ -242,11 +214,6 @@ impl Record {
             command: Vec::new(),
             need: None,
             experiment: None,
-            outage: None,
-            timeline: None,
-            write_back_s: Vec::new(),
-            keyed_write_back_s: Vec::new(),
-            bare: BTreeMap::new(),
             control_writes: None,
             trials: Vec::new(),
             short_steps: Vec::new(),
@@ -263,16 +230,7 @@ impl Record {
             foregone: None,
             lowered: None,
             write_cap: None,
-            limited_by_max_write: None,
-            bounded_by_free_space: BTreeSet::new(),
             summary: StoredSummary::default(),
-        }
-    }
-
-    /// Notes that `--max-write`, and not `--budget`, limits the measurements of `step`.
-    pub(crate) fn note_write_cap(&mut self, step: Step) {
-        if let Some(names) = &mut self.limited_by_max_write {
-            names.extend(step.parts().iter().map(|part| part.name().to_owned()));
         }
     }
 
@@ -339,9 +297,8 @@ impl Record {
         if let Some(took_s) = self.advice_write_back_s.get(&result.workload.name) {
             return Some(*took_s);
         }
-        let own = self.need_write_back_s;
-        let control = self.control_write_back_s;
-        let times = [(Part::Need, own), (Part::OtherModes, own), (Part::Control, control)];
+        let times =
+            [(Part::Need, self.need_write_back_s), (Part::Control, self.control_write_back_s)];
         times.into_iter().find(|(part, _)| part.name_in(self) == result.workload.name)?.1
     }
 
@@ -393,10 +350,6 @@ impl Record {
     /// Returns the number of replicas on the device that limits the cluster.
     pub(crate) fn copies(&self) -> usize {
         self.drive.copies(self.devices)
-    }
-
-    pub(crate) fn outage(&self) -> Outage {
-        self.outage.unwrap_or_else(|| Outage::implied(&self.plan))
     }
 
     pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
@@ -481,7 +434,9 @@ impl Survey {
             write(FAILING_RUN_FILE, serde_json::to_string(run).map_err(io::Error::other))?;
         }
         write(PAGE_FILE, Ok(page::render(self, summary)))?;
-        let json = serde_json::to_string_pretty(&Document { record: &self.record, summary });
+        let curves = summary.findings.as_ref().map(|findings| &findings.curves[..]);
+        let json =
+            serde_json::to_string_pretty(&Document { record: &self.record, summary, curves });
         write(RECORD_FILE.name, json.map_err(io::Error::other))?;
         Ok(own)
     }
@@ -494,6 +449,11 @@ impl Survey {
     /// Returns whether the brokers ran on other machines than the load generator.
     pub(crate) fn is_on_hosts(&self) -> bool {
         self.results.first().is_some_and(|result| result.environment.is_on_hosts())
+    }
+
+    /// Returns whether this is a survey without `--need` that an earlier release measured.
+    pub(crate) fn is_earlier_survey(&self) -> bool {
+        self.record.need.is_none() && self.record.experiment.is_none()
     }
 
     pub(crate) fn result(&self, part: Part) -> Option<&RunResult> {

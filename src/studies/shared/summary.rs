@@ -1,17 +1,18 @@
 //! Holds the findings of a survey as sentences and tables, which the HTML report shows and
 //! `survey.json` stores.
 
-use serde::Serialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
 use super::disk_probes::Slowdown;
 use super::figure::Figure;
-use super::findings::Findings;
 use super::findings::verdict::Verdict;
-use super::workloads::Part;
 use crate::analysis::report::document::{self, Bar, Block};
 pub(crate) use crate::analysis::report::words::capitalised;
+use crate::studies::survey::findings::Findings;
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Summary {
     /// The machine or the cluster that was measured, in words.
@@ -26,7 +27,7 @@ pub(crate) struct Summary {
     pub(crate) cautions: Vec<String>,
     /// The warnings of the individual runs, which the HTML report lists.
     pub(crate) warnings: Vec<String>,
-    /// The verdict in a sentence, or how to get one.
+    /// The verdict in a sentence, or a survey's decision.
     #[cfg_attr(test, schemars(default))]
     pub(crate) conclusion: String,
     /// The verdict on the required load; null if there is none.
@@ -34,15 +35,16 @@ pub(crate) struct Summary {
     pub(crate) verdict: Option<Verdict>,
     /// The disk's slowdown during the survey; null if it kept its speed.
     pub(crate) slowdown: Option<Slowdown>,
+    /// The findings of a survey without `--need`, unless an earlier release measured it.
     #[serde(skip)]
-    pub(crate) findings: Findings,
+    pub(crate) findings: Option<Findings>,
 }
 
-#[derive(Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Section {
     /// The question that the section answers.
-    pub(crate) question: &'static str,
+    pub(crate) question: String,
     /// The answers, in sentences.
     pub(crate) answers: Vec<String>,
     /// The measurements behind the answers.
@@ -51,11 +53,11 @@ pub(crate) struct Section {
     pub(crate) method: String,
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Table {
     /// The table's identifier. This is the same in every survey, as are the column and row labels.
-    pub(crate) id: &'static str,
+    pub(crate) id: String,
     /// The table's title.
     pub(crate) title: String,
     /// The headings of the columns.
@@ -65,19 +67,22 @@ pub(crate) struct Table {
     pub(crate) rows: Vec<Row>,
     /// Whether this is a main table. Main tables come first in the HTML report, and are compared
     /// between surveys.
-    #[serde(rename = "on_screen")]
-    #[cfg_attr(test, schemars(default))]
+    #[serde(rename = "on_screen", default = "is_main_if_unmarked")]
     pub(crate) is_main: bool,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
+/// The first release with surveys showed all its tables, and marked none.
+fn is_main_if_unmarked() -> bool {
+    true
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Column {
-    pub(crate) heading: &'static str,
-    /// The column's metric, and the workload whose load it was measured at. Only the columns of
-    /// main tables have this.
+    pub(crate) heading: String,
+    /// The column's metric, if it is compared between surveys.
     #[serde(skip)]
-    pub(crate) basis: Option<(Metric, Part)>,
+    pub(crate) metric: Option<Metric>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,17 +97,17 @@ pub(crate) enum Metric {
 }
 
 impl Column {
-    pub(crate) fn of(heading: &'static str, metric: Metric, part: Part) -> Column {
-        Column { heading, basis: Some((metric, part)) }
+    pub(crate) fn of(heading: &str, metric: Metric) -> Column {
+        Column { heading: heading.to_owned(), metric: Some(metric) }
     }
 
     /// Creates columns that are not compared between surveys.
-    pub(crate) fn plain(headings: &[&'static str]) -> Vec<Column> {
-        headings.iter().map(|heading| Column { heading, basis: None }).collect()
+    pub(crate) fn plain(headings: &[&str]) -> Vec<Column> {
+        headings.iter().map(|&heading| Column { heading: heading.into(), metric: None }).collect()
     }
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Row {
     /// The row's label.
@@ -120,12 +125,33 @@ pub(crate) enum Entry {
     Missing,
 }
 
+impl<'de> Deserialize<'de> for Entry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entry, D::Error> {
+        match Value::deserialize(deserializer)? {
+            Value::String(text) => Ok(Entry::Text(text)),
+            // A number that is not finite is stored as null.
+            stored if stored["median"].is_null() => Ok(Entry::Missing),
+            mut stored => {
+                if stored["range"][0].is_null() || stored["range"][1].is_null() {
+                    stored["range"] = Value::Null;
+                }
+                serde_json::from_value(stored).map(Entry::Figure).map_err(D::Error::custom)
+            }
+        }
+    }
+}
+
 impl Row {
     pub(crate) fn new(
         label: impl ToString,
         entries: impl IntoIterator<Item = impl Into<Entry>>,
     ) -> Row {
         Row { label: label.to_string(), entries: entries.into_iter().map(Into::into).collect() }
+    }
+
+    /// Returns the entry of `column`, which a damaged file may lack.
+    pub(crate) fn at(&self, column: usize) -> &Entry {
+        self.entries.get(column).unwrap_or(&Entry::Missing)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -138,23 +164,52 @@ impl Table {
         self.rows.iter().all(Row::is_empty)
     }
 
+    pub(crate) fn entry(&self, label: &str, heading: &str) -> Option<&Entry> {
+        let column = self.columns.iter().position(|column| column.heading == heading)?;
+        Some(self.rows.iter().find(|row| row.label == label)?.at(column))
+    }
+
+    /// Adds the columns, the rows and the entries that only `other` has.
+    pub(crate) fn complete(&mut self, other: &Table) {
+        for column in &other.columns {
+            if self.columns.iter().all(|own| own.heading != column.heading) {
+                self.columns.push(column.clone());
+            }
+        }
+        for row in &other.rows {
+            if self.rows.iter().all(|own| own.label != row.label) {
+                self.rows.push(Row { label: row.label.clone(), entries: Vec::new() });
+            }
+        }
+        for Row { label, entries } in &mut self.rows {
+            entries.resize(self.columns.len(), Entry::Missing);
+            for (column, entry) in self.columns.iter().zip(entries) {
+                if let (true, Some(known)) = (entry.is_missing(), other.entry(label, &column.heading))
+                {
+                    *entry = known.clone();
+                }
+            }
+        }
+    }
+
     /// Converts the table to a report block, leaving out the columns that have no entry.
     pub(crate) fn block(&self) -> Block {
         let is_filled =
-            |column: &usize| self.rows.iter().any(|row| !row.entries[*column].is_missing());
+            |column: &usize| self.rows.iter().any(|row| !row.at(*column).is_missing());
         let columns: Vec<_> = (0..self.columns.len()).filter(is_filled).collect();
-        let headings: Vec<_> = columns.iter().map(|column| self.columns[*column].heading).collect();
+        let headings: Vec<_> =
+            columns.iter().map(|column| self.columns[*column].heading.as_str()).collect();
         let mut table =
-            document::Table::new(&[""]).words(&headings).titled(&self.title).with_id(self.id);
+            document::Table::new(&[""]).words(&headings).titled(&self.title).with_id(self.id.as_str());
         for row in &self.rows {
             let entries = columns.iter().map(|&column| {
-                let entry = &row.entries[column];
+                let entry = row.at(column);
                 let (text, aside) = entry.texts();
                 document::Entry { aside, bar: self.bar(column, entry), ..text.into() }
             });
             table.push([document::Entry::from(row.label.as_str())].into_iter().chain(entries));
         }
-        let has_gap = |row: &Row| columns.iter().any(|&column| row.entries[column].is_missing());
+        let has_gap = |row: &Row| columns.iter().any(|&column| row.at(column).is_missing());
         if self.rows.iter().any(has_gap) {
             table = table.with_note("n/a: not measured, or does not apply to that row.");
         }
@@ -168,8 +223,8 @@ impl Table {
             || self.id == "outage_details";
         // The verdict table and the throughput table mix units, but each has only one p99 or
         // throughput column, which gets the bars.
-        let basis = self.columns[column].basis;
-        has_one_unit || matches!(basis, Some((Metric::P99 | Metric::Throughput, _)))
+        let metric = self.columns.get(column).and_then(|column| column.metric);
+        has_one_unit || matches!(metric, Some(Metric::P99 | Metric::Throughput))
     }
 
     /// Returns the bar of `entry`. The table's largest value fills 70 % of a bar's width.
@@ -244,7 +299,7 @@ mod tests {
         let rows =
             vec![row("fsync"), Row::new("other", [1.0; 2].map(|value| Figure::of(&[Some(value)])))];
         let columns = Column::plain(&["light", "half"]);
-        Table { id, title: String::new(), columns, rows, is_main: false }
+        Table { id: id.into(), title: String::new(), columns, rows, is_main: false }
     }
 
     #[test]
@@ -255,6 +310,24 @@ mod tests {
         assert_eq!(ratios.matches(&format!("{bar}\"70%\"")).count(), 1, "{ratios}");
         assert!(ratios.contains(&format!("{bar}\"3%\"")), "{ratios}");
         assert!(!page("preset").contains(bar) && !page("outage").contains(bar));
+    }
+
+    #[test]
+    fn a_stored_value_keeps_its_number_if_its_range_was_not_finite() {
+        let stored = r#"[{"median": 2.0, "range": [0.0, null], "rounds": 3}, "disk", null]"#;
+        let entries: Vec<Entry> = serde_json::from_str(stored).unwrap();
+        let texts: Vec<_> = entries.iter().map(|entry| entry.texts().0).collect();
+        assert_eq!(texts, ["2.0", "disk", "n/a"]);
+    }
+
+    #[test]
+    fn completing_a_table_fills_its_gaps_and_changes_no_value() {
+        let mut own = table("verdict", [Some(1.0), None]);
+        own.rows.pop();
+        own.complete(&table("verdict", [Some(5.0), Some(6.0)]));
+        let value = |label, heading| own.entry(label, heading).unwrap().texts().0;
+        let values = [value("fsync", "light"), value("fsync", "half"), value("other", "half")];
+        assert_eq!(values, ["1.0", "6.0", "1.0"]);
     }
 
     #[test]

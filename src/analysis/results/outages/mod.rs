@@ -27,7 +27,9 @@ use crate::config::workload::Fault;
 use crate::kafka::types::Acks;
 
 /// The event names of outages in which followers are paused.
+#[cfg(test)]
 pub(crate) const ONE_FOLLOWER: &str = "one follower stops";
+#[cfg(test)]
 pub(crate) const TWO_FOLLOWERS: &str = "two followers stop";
 
 /// The margin, in nanoseconds, by which a record's latency must exceed twice the usual latency (or

@@ -5,65 +5,29 @@ use crate::analysis::report::html::chart::{
     Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
 };
 use crate::analysis::report::stalls;
-use crate::kafka::types::Acks;
-use crate::studies::shared::findings::Findings;
-use crate::studies::shared::findings::latency::{CURVE_DECADES, Load};
-use crate::studies::shared::outage::{Point, Timeline};
-use crate::studies::shared::plan::REPLICAS;
-use crate::studies::shared::questions::{labelled_runs, mode_label};
+use crate::studies::shared::questions::labelled_runs;
 use crate::studies::shared::stored::Survey;
-use crate::studies::shared::workloads::MODES;
 
 /// The factor by which an axis extends beyond its largest value, so that no point lies on the edge.
 const AXIS_MARGIN: f64 = 1.05;
 /// The largest factor by which uncertainty ranges may extend a latency axis below its lowest point.
 const RANGE_BELOW_POINTS_MAX: f64 = 2.0;
 
-/// Charts under one heading.
-pub(super) struct Gallery {
-    pub(super) title: &'static str,
-    pub(super) note: &'static str,
-    pub(super) pictures: Vec<Picture>,
-}
-
-#[derive(Clone)]
-pub(super) struct Curve {
-    pub(super) class: String,
-    pub(super) name: String,
-    pub(super) points: Vec<(f64, f64)>,
+pub(crate) struct Curve {
+    pub(crate) class: String,
+    pub(crate) name: String,
+    pub(crate) points: Vec<(f64, f64)>,
     /// The uncertainty range of y at each x.
-    pub(super) ranges: Vec<(f64, (f64, f64))>,
-    pub(super) has_dots: bool,
+    pub(crate) ranges: Vec<(f64, (f64, f64))>,
+    pub(crate) has_dots: bool,
 }
 
 /// An axis: its title, its ticks from the low end, and the function that maps a value to a position
 /// from 0 to 1.
-pub(super) struct Axis {
-    title: &'static str,
-    ticks: Vec<Tick>,
-    pub(super) share: Box<dyn Fn(f64) -> f64>,
-}
-
-pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
-    let mut galleries = vec![
-        Gallery {
-            title: "Latency by percentile",
-            note: "Each line ends at the highest percentile that has at least ten batches beyond it.",
-            pictures: Load::MAIN
-                .into_iter()
-                .filter_map(|load| by_percentile(findings, load))
-                .collect(),
-        },
-        Gallery {
-            title: "One outage",
-            note: "Both followers are paused in the shaded span, under acks=1 in the page cache. \
-                   The leader goes on acknowledging. The high watermark, up to which consumers \
-                   read, stands still until a follower is back in the ISR.",
-            pictures: survey.record.timeline.as_ref().map(outage).unwrap_or_default(),
-        },
-    ];
-    galleries.retain(|gallery| !gallery.pictures.is_empty());
-    galleries
+pub(crate) struct Axis {
+    pub(crate) title: &'static str,
+    pub(crate) ticks: Vec<Tick>,
+    pub(crate) share: Box<dyn Fn(f64) -> f64>,
 }
 
 /// Draws latency over time for each long continuous run at a fixed rate, with its stalls and
@@ -80,7 +44,7 @@ pub(crate) fn over_time(survey: &Survey) -> Vec<Picture> {
 }
 
 impl Curve {
-    fn new(class: impl ToString, name: impl ToString, points: Vec<(f64, f64)>) -> Curve {
+    pub(crate) fn new(class: impl ToString, name: impl ToString, points: Vec<(f64, f64)>) -> Curve {
         let class = class.to_string();
         let name = name.to_string();
         Curve { class, name, points, ranges: Vec::new(), has_dots: false }
@@ -88,14 +52,14 @@ impl Curve {
 }
 
 impl Axis {
-    pub(super) fn linear(title: &'static str, values: impl Iterator<Item = f64>) -> Axis {
+    pub(crate) fn linear(title: &'static str, values: impl Iterator<Item = f64>) -> Axis {
         let scale = LinearScale { high: AXIS_MARGIN * values.fold(f64::MIN_POSITIVE, f64::max) };
         let ticks = scale.x_ticks(|value| format!("{}", (value * 1e3).round() / 1e3));
         Axis { title, ticks, share: Box::new(move |value| scale.share(value)) }
     }
 
     /// Makes an axis for loads in MB/s, which is logarithmic if they span more than a decade.
-    pub(super) fn load(lowest: f64, highest: f64) -> Axis {
+    pub(crate) fn load(lowest: f64, highest: f64) -> Axis {
         match LogScale::of([1e6 * lowest, 1e6 * highest]) {
             Some(scale) if highest > 10.0 * lowest => Axis {
                 title: "offered MB/s (log)",
@@ -111,10 +75,9 @@ impl Axis {
     }
 
     /// Makes an axis for the y values of `curves`, which are in ms.
-    pub(super) fn latency(curves: &[Curve]) -> Option<Axis> {
+    pub(crate) fn latency(curves: &[Curve]) -> Option<Axis> {
         let points = curves.iter().flat_map(|curve| &curve.points).map(|(_, ms)| *ms);
-        // A range can reach zero once the linger is subtracted, which a logarithmic axis cannot
-        // show. Its bar then ends at the axis.
+        // A wide range would flatten the curves, so its bar ends at the axis.
         let floor_ms = points.clone().fold(f64::MAX, f64::min) / RANGE_BELOW_POINTS_MAX;
         let ranges = curves.iter().flat_map(|curve| &curve.ranges);
         let ends = ranges.flat_map(|(_, (low, high))| [low.max(floor_ms), *high]);
@@ -132,7 +95,7 @@ fn flipped(tick: Tick) -> Tick {
     Tick { at: 1.0 - tick.at, ..tick }
 }
 
-pub(super) fn picture(
+pub(crate) fn picture(
     title: String,
     x: &Axis,
     y: Axis,
@@ -203,60 +166,4 @@ pub(crate) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Picture> {
         }
     }
     Some(picture("Latency against load".to_owned(), &x, Axis::latency(&curves)?, &curves, marks))
-}
-
-fn by_percentile(findings: &Findings, load: Load) -> Option<Picture> {
-    let mut curves = Vec::new();
-    for (index, mode) in MODES.into_iter().enumerate() {
-        for (dashes, acks) in [Acks::All, Acks::Leader].into_iter().enumerate() {
-            let name = format!("{}, acks={acks}", mode_label(mode.name()));
-            let points = findings.latency(load, mode, acks)?.tail.curve.clone();
-            curves.push(Curve::new(format!("m{index} d{dashes}"), name, points));
-        }
-    }
-    curves.retain(|curve| !curve.points.is_empty());
-    let share = |decades: f64| decades / f64::from(CURVE_DECADES);
-    let named = [(2_f64.log10(), "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9")];
-    let ticks = named.map(|(decades, label)| Tick { at: share(decades), label: label.to_owned() });
-    let x = Axis { title: "percentile (log)", ticks: ticks.into(), share: Box::new(share) };
-    let title = format!("At {} load", load.name());
-    Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::new()))
-}
-
-fn outage(timeline: &Timeline) -> Vec<Picture> {
-    let end_ms = timeline.points.last().map_or(0.0, |point| point.at_ms);
-    let x = Axis::linear("ms", [end_ms / AXIS_MARGIN].into_iter());
-    let from = (x.share)(timeline.paused_ms);
-    let to = (x.share)(timeline.resumed_ms);
-    let draw = |title: &str, y: Axis, curves: &[Curve]| {
-        let paused = Mark { from, to, label: String::new(), level: 0 };
-        picture(title.to_owned(), &x, y, curves, vec![paused])
-    };
-    let curve = |class: &str, name: &str, of: fn(&Point) -> Option<f64>| {
-        let points = timeline.points.iter().filter_map(|point| Some((point.at_ms, of(point)?)));
-        Curve::new(class, name, points.collect())
-    };
-    let ends = timeline.isr_sizes.iter().skip(1).map(|(at, _)| *at).chain([end_ms]);
-    let steps = timeline.isr_sizes.iter().zip(ends);
-    let steps = steps.flat_map(|(&(from, size), to)| [(from, size as f64), (to, size as f64)]);
-    let sizes = [
-        Curve::new("m2", "in-sync replicas", steps.collect()),
-        Curve::new("max d2", "min ISR", vec![(0.0, 2.0), (end_ms, 2.0)]),
-    ];
-    let offsets = [
-        curve("m0", "acknowledged", |point| Some(point.acknowledged as f64)),
-        curve("m1", "high watermark", |point| Some(point.committed as f64)),
-    ];
-    let waits = [
-        curve("m0", "until acknowledged", |point| point.acknowledged_after_ms),
-        curve("m1", "until visible", |point| point.committed_after_ms),
-    ];
-    let records = Axis::linear("records", offsets[0].points.iter().map(|point| point.1));
-    let mut pictures = vec![
-        draw("ISR size", Axis::linear("replicas", [f64::from(REPLICAS)].into_iter()), &sizes),
-        draw("High watermark", records, &offsets),
-    ];
-    pictures
-        .extend(Axis::latency(&waits).map(|y| draw("Latency, by scheduled send time", y, &waits)));
-    pictures
 }

@@ -6,21 +6,20 @@ use std::ops::RangeInclusive;
 
 use serde_json::Value;
 
-use super::{counted, mode_label};
+use super::{counted, is_long_run, mode_label};
 use crate::analysis::results::schema::{Cell, CellWarning, Repeat, RunResult};
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::figure::Figure;
-use crate::studies::shared::findings::is_max_throughput;
-use crate::studies::shared::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
+use crate::studies::shared::slices::{CAUSES, Cause, STOLEN, THROTTLED};
 use crate::studies::shared::stored::{Method, Survey};
 use crate::studies::shared::summary::{Entry, Section};
 use crate::studies::shared::warning;
-use crate::studies::shared::workloads::{MODES, Part, mode_named};
+use crate::studies::shared::workloads::{Part, mode_named};
 
-/// The errors that the survey's own injected faults are meant to cause.
+/// The errors that an earlier release's injected faults were meant to cause.
 const PROVOKED_ERRORS: [&str; 3] = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"];
-/// The fraction of short repeats (slices) that other processes must have disturbed before the
-/// summary mentions it. A single disturbed long run is mentioned too. The value is a convention.
+/// The fraction of short repeats that must have been disturbed before a report mentions it. A
+/// single disturbed long run is mentioned too. The value is a convention.
 const DISTURBED_FRACTION_NOTED: f64 = 0.1;
 
 /// Returns the measurements that the summary describes, one for each cell (a combination of a
@@ -28,7 +27,7 @@ const DISTURBED_FRACTION_NOTED: f64 = 0.1;
 /// otherwise all runs.
 pub(crate) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
     match survey.record.need {
-        Some(_) => survey.cells(Part::Need).iter().collect(),
+        Some(_) => survey.cells(Part::Need).iter().chain(survey.cells(Part::Again)).collect(),
         None => survey.results.iter().flat_map(|result| &result.cells).collect(),
     }
 }
@@ -75,18 +74,18 @@ pub(crate) fn decisive(survey: &Survey) -> Vec<String> {
     };
     cautions.extend(disturbed(summarised_cells(survey).into_iter(), place));
     if is_plain {
-        cautions.extend(of_cpu_time(survey).map(|(_, words)| format!("in some runs, {words}")));
+        cautions.extend(of_cpu_time(survey).map(|words| format!("in some runs, {words}")));
     }
     cautions.extend(briefs(Severity::SlowCpus).reduce(|line, next| line + "; " + &next));
     cautions
 }
 
 /// Returns whether `cause` disturbed more than a few of the repeats of `cells`, or any long
-/// continuous run among them.
+/// continuous run at a fixed rate among them.
 pub(crate) fn is_common<'a>(cause: &Cause, cells: impl Iterator<Item = &'a Cell> + Clone) -> bool {
     let is_hit = |repeat: &&Repeat| cause.level(&repeat.contamination) > 1.0;
     let all = cells.clone().flat_map(|cell| &cell.repeats);
-    let mut unbroken = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
+    let mut unbroken = cells.filter(|cell| is_long_run(cell)).flat_map(|cell| &cell.repeats);
     all.clone().filter(is_hit).count() as f64 > DISTURBED_FRACTION_NOTED * all.count() as f64
         || unbroken.any(|repeat| is_hit(&repeat))
 }
@@ -151,7 +150,7 @@ fn raised(survey: &Survey) -> Vec<Warning> {
     for result in &survey.results {
         let name = &result.workload.name;
         // A verdict already says why its own run ended early, so that is only a minor warning.
-        let is_deciding = record.need.is_some() && name == Part::Need.name_in(record);
+        let is_deciding = [Part::Need, Part::Again].iter().any(|part| name == part.name_in(record));
         let severity = if is_deciding { Severity::Caveat } else { Severity::Distortion };
         let reasons = result.status_reason.iter();
         warnings
@@ -177,14 +176,41 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
     };
     let mut cautions: Vec<String> = texts(Severity::Failure..=Severity::Omission).collect();
     cautions.extend(disturbances(survey));
-    cautions.extend(of_unbroken_runs(survey));
-    cautions.extend(of_cpu_time(survey).map(|(loads, words)| format!("at {loads} load, {words}")));
-    cautions.extend(of_cells(survey));
+    let mut minor: Vec<String> = texts(Severity::Setup..=Severity::Background).collect();
+    if survey.record.need.is_some() {
+        cautions.extend(of_cpu_time(survey).map(|words| format!("at your load, {words}")));
+        cautions.extend(of_cells(survey, |cell, warning| !is_provoked(cell, warning)));
+    } else {
+        let weighs =
+            |wanted: Weight| move |cell: &Cell, own: &CellWarning| weight(cell, own) == wanted;
+        cautions.extend(of_cells(survey, weighs(Weight::Caution)));
+        minor.extend(of_cells(survey, weighs(Weight::Minor)));
+    }
     if main_figures(sections).any(|figure| figure.marked) {
         cautions.push("*: that value's run has one of the warnings above".to_owned());
     }
     cautions.extend(texts(Severity::SlowCpus..=Severity::Caveat));
-    (cautions, texts(Severity::Setup..=Severity::Background).collect())
+    (cautions, minor)
+}
+
+/// How much the warning of a staircase's cell matters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Weight {
+    Expected,
+    Minor,
+    Caution,
+}
+
+fn weight(cell: &Cell, warning: &CellWarning) -> Weight {
+    let text = warning.to_string();
+    let seen = cell.observed.iter().find(|seen| seen.warning() == text);
+    match (warning, seen.map(|seen| seen.factor.as_str())) {
+        // The producers' in-flight window is often full, as that of the Java client is.
+        (_, Some("mode")) => Weight::Expected,
+        (CellWarning::Failed { .. }, _) => Weight::Caution,
+        (_, Some(factor)) if cell.differs_in(factor) => Weight::Caution,
+        _ => Weight::Minor,
+    }
 }
 
 pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure> {
@@ -192,93 +218,30 @@ pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure>
     tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries).filter_map(Entry::figure)
 }
 
-/// Yields the loads whose throughput, tail latency or verdict was measured with stolen or throttled
-/// CPU time, with the cause.
+/// Yields the ways in which the runs in the summary lost CPU time: by theft, or by throttling.
 ///
 /// Stalls do not reveal this: a run at maximum throughput records none, and evenly stolen time
 /// causes few.
-fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> {
-    const LOADS: [(&str, &[Part]); 4] = [
-        ("your", &[Part::Need, Part::OtherModes, Part::Rebuild]),
-        ("light", &[Part::LightTails]),
-        ("half", &[Part::HalfTails]),
-        (
-            "full",
-            &[
-                Part::PeakCached,
-                Part::PeakSynced,
-                Part::PeakFast,
-                Part::KeyedCached,
-                Part::KeyedSynced,
-                Part::KeyedFast,
-                Part::Steady,
-            ],
-        ),
-    ];
-    [STOLEN, THROTTLED].into_iter().filter_map(move |cause| {
-        let is_hit = |parts: &[Part]| {
-            let mut runs =
-                parts.iter().flat_map(|part| survey.cells(*part)).flat_map(|cell| &cell.repeats);
-            runs.any(|repeat| cause.level(&repeat.contamination) > 1.0)
-        };
-        let hit = LOADS.into_iter().filter_map(|(load, parts)| is_hit(parts).then_some(load));
-        let hit: Vec<_> = hit.into_iter().collect();
-        let is_every = hit == ["light", "half", "full"];
-        let loads = if is_every { "every".to_owned() } else { hit.join(" and ") };
-        (!hit.is_empty()).then_some((loads, cause.words))
-    })
+fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = &'static str> {
+    let cells = summarised_cells(survey);
+    let causes = [STOLEN, THROTTLED].into_iter();
+    causes.filter(move |cause| is_common(cause, cells.iter().copied())).map(|cause| cause.words)
 }
 
-/// Describes what disturbed the long continuous runs. Unlike short repeats, they are never
-/// excluded.
-fn of_unbroken_runs(survey: &Survey) -> Option<String> {
-    let cells = survey.results.iter().flat_map(|result| &result.cells);
-    let runs = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
-    let all: Vec<_> = runs.map(|repeat| &repeat.contamination).collect();
-    let causes: Vec<_> = CAUSES.iter().filter_map(|cause| describe(cause, &all)).collect();
-    let runs = counted(all.len(), "unbroken run");
-    (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
-}
-
-/// Describes how many short repeats (slices) were excluded for a disturbance on the host, and why.
+/// Describes what on the host disturbed the runs, and how many of them.
 fn disturbances(survey: &Survey) -> Option<String> {
+    let is_unbroken = survey.record.method == Method::UnbrokenRuns;
     let cells = survey.results.iter().flat_map(|result| &result.cells);
-    let mut series: Vec<(Vec<&Value>, bool)> = cells
-        .filter(|cell| !cell.is_unbroken_run())
-        .map(|cell| {
-            (
-                cell.repeats.iter().map(|repeat| &repeat.contamination).collect(),
-                is_max_throughput(cell),
-            )
-        })
-        .collect();
-    for (slices, mode) in
-        survey.record.bare.values().flat_map(|slices| MODES.map(|mode| (slices, mode)))
-    {
-        let own = slices.iter().filter(|slice| slice.durability == mode.name());
-        series.push((own.map(|slice| &slice.contamination).collect(), false));
-    }
-    let mut all = Vec::new();
-    let mut set_aside = 0;
-    let mut disturbed = 0;
-    for (slices, is_max_throughput) in &series {
-        let kept = kept(slices.iter().copied(), *is_max_throughput);
-        set_aside += kept.iter().filter(|is_kept| !**is_kept).count();
-        disturbed +=
-            slices.iter().filter(|seen| disturbance(seen, *is_max_throughput) > 1.0).count();
-        all.extend(slices);
-    }
-    let causes: Vec<_> = CAUSES.iter().filter_map(|cause| describe(cause, &all)).collect();
-    let still = match disturbed - set_aside {
-        0 => String::new(),
-        count => format!("; {count} more were disturbed but count, since too few were undisturbed"),
-    };
-    let slices = counted(all.len(), "slice");
-    let lead = match (set_aside, disturbed) {
-        (0, 0) => format!("all {slices} count, although"),
-        _ => format!("{set_aside} of {slices} were excluded{still}:"),
-    };
-    (!causes.is_empty()).then(|| format!("{lead} {}", causes.join("; ")))
+    let cells = cells.filter(|cell| !is_unbroken || cell.is_unbroken_run());
+    let repeats = cells.clone().flat_map(|cell| &cell.repeats);
+    let all: Vec<_> = repeats.map(|repeat| &repeat.contamination).collect();
+    let common = CAUSES.iter().filter(|cause| {
+        let exposed = cells.clone().filter(|cell| cause.applies(cell.factors.load_mode == "max"));
+        is_common(cause, exposed)
+    });
+    let causes: Vec<_> = common.filter_map(|cause| describe(cause, &all)).collect();
+    let runs = counted(all.len(), if is_unbroken { "unbroken run" } else { "run" });
+    (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
 }
 
 /// Describes how many of `slices` had this disturbance, as in `other processes used … in 12 (mostly
@@ -300,14 +263,14 @@ fn culprit(cause: &Cause, slices: &[&Value]) -> String {
 
 /// Lists the warnings of the individual cells (combinations of a workload's matrix values), each
 /// with the cells that raised it. Warnings that differ only in their numbers are listed once.
-fn of_cells(survey: &Survey) -> Vec<String> {
+fn of_cells(survey: &Survey, is_wanted: impl Fn(&Cell, &CellWarning) -> bool) -> Vec<String> {
     let mut kinds: BTreeMap<String, (String, BTreeMap<&str, Vec<String>>)> = BTreeMap::new();
     for result in &survey.results {
         let part = result.workload.name.trim_start_matches("survey-");
         for cell in &result.cells {
             let name =
                 format!("{} acks={}", mode_label(&cell.factors.durability), cell.factors.acks);
-            for warning in cell.warnings.iter().filter(|warning| !is_provoked(cell, warning)) {
+            for warning in cell.warnings.iter().filter(|warning| is_wanted(cell, warning)) {
                 let warning = warning.to_string();
                 let kind = warning.replace(|c: char| c.is_ascii_digit(), "");
                 let (_, parts) = kinds.entry(kind).or_insert((warning, BTreeMap::new()));

@@ -67,10 +67,16 @@ pub(crate) fn probed_megabytes(record: &Record) -> Option<Figure> {
     Figure::of(&rounds)
 }
 
+/// Returns the word that qualifies `speed`. A survey without `--need` gives the bare number, since
+/// it probes each mode once.
+fn qualifier(record: &Record, speed: Figure) -> &'static str {
+    if record.need.is_some() { speed.qualifier() } else { "" }
+}
+
 /// Returns the word that qualifies the disk's speed if there were too few probes for a range.
 pub(crate) fn speed_qualifier(record: &Record) -> &'static str {
     let unranged = probed_megabytes(record).filter(|speed| speed.estimate.range.is_none());
-    unranged.map_or("", Figure::qualifier)
+    unranged.map_or("", |speed| qualifier(record, speed))
 }
 
 /// Formats the speed of the probes with the syncs of `mode`, as in `roughly 420 MB/s with fsync`.
@@ -83,7 +89,7 @@ pub(crate) fn synced_speed(
     let probes = record.drive.synced_bytes_per_s.get(mode.name())?;
     let figure = Figure::of(&probes.iter().copied().map(Some).collect::<Vec<_>>())?;
     let speed = megabytes(record, amplification * record.drive.synced_speed(mode)?);
-    Some(format!("{}{speed} MB/s with {}", figure.qualifier(), mode_label(mode.name())))
+    Some(format!("{}{speed} MB/s with {}", qualifier(record, figure), mode_label(mode.name())))
 }
 
 /// Formats the disk's speeds, as in `writes 1430 MB/s unsynced, 420 MB/s with fsync; one sync takes

@@ -13,15 +13,13 @@ use crate::studies::shared::workloads::mode_named;
 const CPU_FRACTION_SHOWN: f64 = 0.02;
 const DRIVE_FRACTION_SHOWN: f64 = 0.15;
 
-/// Returns the lines about the `usage` of a run in the durability mode `mode`. `is_rough` says that
-/// the report doubts its shares of CPU time.
-pub(super) fn lines(survey: &Survey, usage: &Usage, mode: &str, is_rough: bool) -> Vec<Line> {
-    let doubt = if is_rough { "roughly " } else { "" };
+/// Returns the lines about the `usage` of a run in the durability mode `mode`.
+pub(crate) fn lines(survey: &Survey, usage: &Usage, mode: &str) -> Vec<Line> {
     let record = &survey.record;
     let subject =
         if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
     let generator = usage.load_generator.map(|share| {
-        format!("the {subject} used {doubt}{} of one CPU", percent(share * usage.cpus))
+        format!("the {subject} used {} of one CPU", percent(share * usage.cpus))
     });
     if let Some(cluster) = &record.cluster {
         let hidden = match cluster.round_trip_ms.map(number) {
@@ -34,12 +32,12 @@ pub(super) fn lines(survey: &Survey, usage: &Usage, mode: &str, is_rough: bool) 
     }
     if !survey.is_on_hosts() {
         return vec![
-            ("CPUs", cpus(usage).map(|text| format!("{doubt}{text}"))),
+            ("CPUs", cpus(usage)),
             ("Drive", drive(record, usage, mode)),
         ];
     }
     let brokers = usage.brokers.map(|share| {
-        format!("the busiest broker used {doubt}{} of its host's CPUs", percent(share))
+        format!("the busiest broker used {} of its host's CPUs", percent(share))
     });
     let network = format!(
         "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",

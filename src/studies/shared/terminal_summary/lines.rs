@@ -26,7 +26,7 @@ const NEW_PAGES_BYTES_PER_S: f64 = 50e6;
 
 /// A line of the summary: its label, and its text without the final full stop. A line without text
 /// is not shown.
-pub(super) type Line = (&'static str, Option<String>);
+pub(crate) type Line = (&'static str, Option<String>);
 
 /// Joins `sentences` so that each starts a new line under the same label.
 pub(super) fn stacked(sentences: impl IntoIterator<Item = String>) -> Option<String> {
@@ -44,7 +44,7 @@ pub(super) fn step(advice: &str) -> String {
 
 /// Inserts `load` in brackets after the name with which the sentence on a `limit` begins, as in
 /// `drive bandwidth (at 80 MB/s). 3 copies of the load need 243 MB/s`.
-pub(super) fn limit_at(limit: &str, load: &str) -> String {
+pub(crate) fn limit_at(limit: &str, load: &str) -> String {
     let (name, evidence) = split_limit(limit);
     format!("{name} (at {load}){evidence}")
 }
@@ -60,7 +60,7 @@ pub(super) fn p99_limit(need: &Need) -> String {
 
 /// Describes the brokers and their machine, as in `3 of ackmark's own brokers (not Kafka) on one
 /// drive (vda) and 2 CPUs`.
-pub(super) fn brokers(survey: &Survey) -> String {
+pub(crate) fn brokers(survey: &Survey) -> String {
     let record = &survey.record;
     if record.cluster.is_some() {
         return drive::heading(survey);
@@ -117,7 +117,12 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     parts.extend(producers.filter(|count| *count > 0).map(|count| {
         format!("{} ({})", counted(count as usize, "producer"), need.setup.producers.client.label())
     }));
-    parts.push(format!("records of {}", show_size(need.record_bytes.into())));
+    let kind = match result.and_then(|result| result.workload.load.get("partitioner")?.as_str()) {
+        Some(name) if name.starts_with("key-") => "keyed ",
+        Some("sticky") => "sticky ",
+        _ => "",
+    };
+    parts.push(format!("{kind}records of {}", show_size(need.record_bytes.into())));
     let setup = &need.setup.producers;
     if let (true, Some(cell)) = (setup.compresses(), survey.cells(Part::Need).first()) {
         let batch_bytes = cell.counts.sent_records * u64::from(need.record_bytes)
@@ -182,7 +187,7 @@ pub(super) fn problems(
 }
 
 /// Returns the line on unusual settings of this machine that affected the runs in the summary.
-pub(super) fn unusual(survey: &Survey) -> Line {
+pub(crate) fn unusual(survey: &Survey) -> Line {
     if !survey.record.profile().shows_machine {
         return ("Unusual", None);
     }
@@ -211,14 +216,14 @@ pub(super) fn unusual(survey: &Survey) -> Line {
 
 /// Returns the note that a virtual machine cannot verify its flushes, if the summary is about a
 /// synced mode on one.
-pub(super) fn untested_flushes(survey: &Survey) -> Option<String> {
+pub(crate) fn untested_flushes(survey: &Survey) -> Option<String> {
     let is_guest = survey.record.profile().shows_machine
         && drive::environment(survey).cpu.hypervisor.is_true();
     (is_guest && cautions::has_synced_mode(survey))
         .then(|| "whether the hypervisor honours flushes".to_owned())
 }
 
-pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {
+pub(crate) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {
     ("Burst", drive::slowdown_to(&survey.record, sustained.unwrap_or(f64::INFINITY)))
 }
 

@@ -4,25 +4,22 @@
 //! The summary gives the result, what was tested, what limited it and what to do next. Anything
 //! else is included only if it would change the user's decision.
 
-mod busy;
+pub(crate) mod busy;
 mod capacity;
-mod decision;
 mod delay;
-mod doubts;
-mod lines;
-mod modes;
+pub(crate) mod lines;
 pub(crate) mod particulars;
-mod plain;
 mod shares;
 mod verdict;
 
-use self::plain::Cut;
-use super::questions::{cautions, drive, durability, isr, labelled_runs};
+use self::lines::Line;
+use super::questions::{cautions, drive, labelled_runs};
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::stalls;
 use crate::runtime::measure::environment::OtherWork;
+use crate::studies::survey::summary as staircase;
 
 const WIDTH: usize = 80;
 pub(crate) const DETAILS_WIDTH: usize = 100;
@@ -30,46 +27,90 @@ const STALL_ROWS: usize = 10;
 const CAUTIONS_MAX: usize = 3;
 /// The most lines of a summary without a verdict. Three more say where the details are.
 const PLAIN_LINES_MAX: usize = 27;
+/// What is done to such a summary until it fits, beginning with what matters least.
+const CUTS: [Cut; 15] = [
+    Cut::Drop("CPUs"),
+    Cut::Drop("Untested"),
+    Cut::Drop("Network"),
+    Cut::Drop("Disk"),
+    Cut::Drop("Drive"),
+    Cut::Drop("Unusual"),
+    Cut::Fold("Slow"),
+    Cut::Fold("Busy"),
+    Cut::Fold("Warning"),
+    Cut::Fold("Syncs"),
+    Cut::Evidence,
+    Cut::Drop("Next"),
+    Cut::Drop("Burst"),
+    Cut::Drop("Slow"),
+    Cut::Drop("Limit"),
+];
+const EARLIER: &str = "An earlier release measured this survey. Its answers and tables follow as \
+                       they were stored.";
 
-/// Returns the summary, with which the HTML report begins too.
+/// A way to shorten the summary's line with a given label.
+#[derive(Clone, Copy, Debug)]
+enum Cut {
+    Drop(&'static str),
+    /// Keeps only the first of the line's warnings.
+    Fold(&'static str),
+    /// Keeps only the name of the limit.
+    Evidence,
+}
+
+impl Cut {
+    fn apply(self, (label, text): &mut Line) {
+        let Some(whole) = text.as_deref() else { return };
+        *text = match (self, whole.split_once('\n')) {
+            (Cut::Drop(own), _) if own == *label => None,
+            (Cut::Fold(own), Some((first, _))) if own == *label => {
+                Some(format!("{first} More are in the details"))
+            }
+            (Cut::Evidence, _) if *label == "Limit" => Some(lines::split_limit(whole).0.to_owned()),
+            _ => return,
+        };
+    }
+}
+
+/// Returns the whole summary, with which the HTML report begins.
 pub(crate) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
-    answer_without(survey, summary, &cuts(survey, summary))
+    let (mut blocks, lines) = parts(survey, summary);
+    blocks.push(labelled(lines));
+    blocks
 }
 
-/// Returns what a summary without a verdict leaves to the report, in order to fit its lines. From
-/// the part that matters most, each is kept if there is still room for it.
-fn cuts(survey: &Survey, summary: &Summary) -> Vec<Cut> {
-    let fits = |cuts: &[Cut]| {
-        let text = document::text(&answer_without(survey, summary, cuts), WIDTH);
-        text.lines().count() <= PLAIN_LINES_MAX
-    };
-    if summary.verdict.is_some() || fits(&[]) {
-        return Vec::new();
+/// Returns the summary for the terminal, and the whole lines that were cut to make it fit.
+fn fitted(survey: &Survey, summary: &Summary) -> (String, Vec<Line>) {
+    let (mut blocks, whole) = parts(survey, summary);
+    let mut shown = whole.clone();
+    let mut cuts = CUTS.into_iter().filter(|_| summary.verdict.is_none());
+    loop {
+        blocks.push(labelled(shown.clone()));
+        let text = document::text(&blocks, WIDTH);
+        let Some(cut) = cuts.next().filter(|_| text.lines().count() > PLAIN_LINES_MAX) else {
+            return (text, whole.into_iter().filter(|line| !shown.contains(line)).collect());
+        };
+        shown.iter_mut().for_each(|line| cut.apply(line));
+        blocks.pop();
     }
-    let mut cuts = Cut::IN_ORDER.to_vec();
-    for index in (0..cuts.len()).rev() {
-        let cut = cuts.remove(index);
-        if !fits(&cuts) {
-            cuts.insert(index, cut);
-        }
-    }
-    cuts
 }
 
-fn answer_without(survey: &Survey, summary: &Summary, cuts: &[Cut]) -> Vec<Block> {
-    let (mut blocks, mut lines) = match (&summary.verdict, &survey.record.capacity) {
-        (Some(verdict), Some(found)) => capacity::answer(survey, verdict, found),
-        (Some(verdict), None) => verdict::answer(survey, verdict),
-        (None, _) => plain::answer(survey, &summary.findings, cuts),
+/// Returns the opening of the summary, and the labelled lines below it.
+fn parts(survey: &Survey, summary: &Summary) -> (Vec<Block>, Vec<Line>) {
+    let (blocks, mut lines) = match (&summary.verdict, &survey.record.capacity, &summary.findings) {
+        (Some(verdict), Some(found), _) => capacity::answer(survey, verdict, found),
+        (Some(verdict), None, _) => verdict::answer(survey, verdict),
+        (None, _, Some(findings)) => staircase::answer(survey, findings),
+        (None, _, None) => of_earlier_survey(survey),
     };
     // The disks, their other work and the warnings about syncs qualify what was tested, so they
     // follow the line *Tested*.
     let of_modes = cautions::of_modes(survey).into_iter().map(|warning| warning.brief().to_owned());
     let other_work = survey.record.drive.other_work.iter().map(OtherWork::describe);
     let qualifications = [
-        ("Disk", lines::disks(survey).filter(|_| !cuts.contains(&Cut::Disk))),
-        ("Busy", plain::folded(lines::stacked(other_work), cuts)),
-        ("Syncs", plain::folded(lines::stacked(of_modes), cuts)),
+        ("Disk", lines::disks(survey)),
+        ("Busy", lines::stacked(other_work)),
+        ("Syncs", lines::stacked(of_modes)),
     ];
     let below_tested = (lines.len() - 1).min(1);
     lines.splice(below_tested..below_tested, qualifications);
@@ -79,13 +120,24 @@ fn answer_without(survey: &Survey, summary: &Summary, cuts: &[Cut]) -> Vec<Block
         cautions.push(format!("{more} more warnings are in the details"));
     }
     // Insert the warnings before the *Next* line, which stays last.
-    lines.insert(lines.len() - 1, ("Warning", plain::folded(lines::stacked(cautions), cuts)));
-    blocks.push(labelled(lines));
-    blocks
+    lines.insert(lines.len() - 1, ("Warning", lines::stacked(cautions)));
+    (blocks, lines)
+}
+
+fn of_earlier_survey(survey: &Survey) -> (Vec<Block>, Vec<Line>) {
+    let all = vec![
+        ("Tested", Some(lines::brokers(survey))),
+        ("Slow", drive::slow_drives(&survey.record)),
+        lines::burst(survey, None),
+        lines::unusual(survey),
+        ("Untested", lines::untested_flushes(survey)),
+        ("Next", Some("for latency against throughput, run the survey again".to_owned())),
+    ];
+    (vec![Block::Headline(EARLIER.to_owned())], all)
 }
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
-    document::text(&answer(survey, summary), WIDTH)
+    fitted(survey, summary).0
 }
 
 /// Yields a report section for each question, with its answers, tables and method.
@@ -97,19 +149,17 @@ pub(crate) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
         let tables = |is_main| section.tables.iter().filter(move |table| table.is_main == is_main);
         let mut body: Vec<_> = section.answers.iter().map(Block::paragraph).collect();
         let tables = tables(true).chain(tables(false));
-        body.extend(
-            tables
-                .filter(|table| !table.is_empty() && !isr::is_superseded(section, table))
-                .filter(|table| !durability::is_repetition(table))
-                .map(Table::block),
-        );
+        body.extend(tables.filter(|table| !table.is_empty()).map(Table::block));
         body.push(Block::note(&section.method));
-        Block::section(section.question, body)
+        Block::section(&section.question, body)
     })
 }
 
 pub(crate) fn worst_stalls(survey: &Survey) -> Vec<Block> {
     let runs = labelled_runs(survey);
+    if runs.is_empty() {
+        return Vec::new();
+    }
     let runs: Vec<_> = runs.iter().map(|(label, cell)| (label.as_str(), *cell)).collect();
     stalls::blocks(&runs, STALL_ROWS, !survey.record.drive.other_work.is_empty())
 }
@@ -120,6 +170,7 @@ pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
     heading.extend([&summary.host, &summary.setup, &summary.uncertainty].map(String::clone));
     heading.dedup();
     let mut blocks = vec![
+        labelled(fitted(survey, summary).1),
         particulars::section(survey, summary),
         Block::group(heading.into_iter().map(Block::note).collect()),
     ];

@@ -1,15 +1,16 @@
 //! Compares two surveys side by side, such as those of two disks, of two file systems, or of the
 //! same one twice.
 
-use std::path::Path;
+mod differences;
 
 use serde::Serialize;
 
+use self::differences::{engines, labels, load_facts, measured_directory};
 use super::figure::Figure;
-use super::findings::{Findings, stalls};
+use super::findings::verdict::Verdict;
 use super::need::Need;
 use super::page::{by_load, pictures};
-use super::questions::{answer, capacity, drive, loaded_linger, rate_text, system, verdict};
+use super::questions::{answer, capacity, drive, is_long_run, mode_label, system, verdict};
 use super::segments;
 use super::stored::Survey;
 use super::summary::{Column, Entry, Metric, Summary, Table, number};
@@ -17,15 +18,23 @@ use super::system::System;
 use super::terminal_summary::DETAILS_WIDTH;
 use super::workloads::Part;
 use crate::analysis::report::document::{self, Block};
+use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_size;
-use crate::harness::machine::scratch;
 use crate::kafka::types::DurabilityMode;
+use crate::studies::survey::charts;
+use crate::studies::survey::findings::Findings;
 
 const UNEQUAL_LOADS: &str = "unequal loads";
 const ONE_SYNC: &str = "one sync";
-const LEGEND: &str = "A change is marked if each value lies outside the other's range. ~: decided by few stalls; \
-     ?: very noisy; +: or more; *: did not run as planned (see the warnings below); n/a: not \
-     measured in that survey; -: no value or no ratio.";
+const BY_RANGES: &str = "A change is marked if each value lies outside the other's range.";
+const BY_INTERVALS: &str = "In brackets: 95 % intervals. A change is marked if the 95 % interval \
+                            of its ratio excludes 1.";
+const MARKS: &str = "~: decided by few stalls; ?: very noisy; +: or more; *: did not run as \
+                     planned (see the warnings below); n/a: not measured in that survey; -: no \
+                     value or no ratio.";
+/// The workloads of an earlier release's survey at its light load and at half its maximum.
+const LIGHT: &str = "survey-light";
+const HALF: &str = "survey-half";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Comparison {
@@ -47,7 +56,7 @@ pub(crate) struct Comparison {
     #[serde(skip)]
     difference_count: usize,
     #[serde(skip)]
-    findings: [Findings; 2],
+    findings: [Option<Findings>; 2],
 }
 
 /// One fact about the disk or the load, with its value in each survey.
@@ -67,8 +76,8 @@ impl Condition {
 /// The paired values of one table that both surveys have.
 #[derive(Debug, Serialize)]
 struct Figures {
-    id: &'static str,
-    question: &'static str,
+    id: String,
+    question: String,
     figures: Vec<Pair>,
 }
 
@@ -94,10 +103,11 @@ struct Pair {
 /// count as a change.
 pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparison {
     let [one, other] = [base, new].map(answer);
-    let shared = |(question, table): (&'static str, &Table)| {
+    let shared = |(question, table): (&str, &Table)| {
         let (_, twin) = tables(&other).find(|(_, twin)| twin.id == table.id)?;
         let figures = pairs(table, twin, same_within, [base, new]);
-        (!figures.is_empty()).then_some(Figures { id: table.id, question, figures })
+        let is_compared = (table.is_main || twin.is_main) && !figures.is_empty();
+        is_compared.then(|| Figures { id: table.id.clone(), question: question.into(), figures })
     };
     let capacities = base.record.capacity.as_ref().zip(new.record.capacity.as_ref());
     // Two capacity searches store runs at different loads, so their tables cannot be compared.
@@ -128,27 +138,25 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         let bytes_per_s = if capacities.is_some() { 0.0 } else { need.bytes_per_s };
         Some(Need { system: System::Ackmark, bytes_per_s, ..need })
     };
+    let mut all = tables.iter().flat_map(|table| &table.figures);
     if load(base) != load(new) {
         cautions
             .push("the surveys were asked to judge different loads or latency limits".to_owned());
-    } else if tables
-        .iter()
-        .flat_map(|table| &table.figures)
-        .any(|pair| pair.unlike == Some(UNEQUAL_LOADS))
-    {
+    } else if all.any(|pair| pair.unlike == Some(UNEQUAL_LOADS)) {
         cautions.push(
             "each survey chose its own loads and sizes, so some values were measured at unequal \
-             loads; for equal ones, run the second with --rates-from"
+             loads"
                 .to_owned(),
         );
     }
-    if let [Some(base), Some(new)] = [base, new].map(loaded_linger)
-        && base != new
-    {
-        cautions.push(format!(
-            "above light load the batches linger for {base} in base and {new} in new, which is \
-             part of every latency"
-        ));
+    let producers = |survey: &Survey| Some(survey.record.experiment.as_ref()?.producers);
+    if let [Some(before), Some(after)] = [base, new].map(producers) {
+        if let Some([base, new]) = differences::of([base, new].map(load_facts)) {
+            cautions.push(format!("the loads differ: base has {base}; new has {new}"));
+        }
+        if before != after {
+            cautions.push(format!("the producers differ: base has {before}; new has {after}"));
+        }
     }
     if let [Some(base), Some(new)] = [base, new].map(engines)
         && base != new
@@ -159,29 +167,18 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         if survey.record.cluster.is_some() {
             return None;
         }
-        stalls::runs(survey).find_map(|(part, _)| segments::bytes_of(survey.result(part)?))
+        let mut runs = survey.results.iter().filter(|own| own.cells.iter().any(is_long_run));
+        let of_staircase = survey.record.experiment.as_ref().map(|own| own.segment_bytes);
+        of_staircase.or_else(|| runs.find_map(segments::bytes_of))
     };
     if let [Some(base), Some(new)] = [base, new].map(segment_bytes)
         && base != new
     {
         let [base, new] = [base, new].map(show_size);
-        cautions.push(format!(
-            "tail latency was measured with different segment sizes: base has {base}; new \
-                 has {new}"
-        ));
+        cautions.push(format!("the runs had different segment sizes: base has {base}; new has {new}"));
     }
     if base.record.method != new.record.method {
-        cautions.push(
-            "change of method: only one survey measured with long unbroken runs and reused its \
-             topics between slices"
-                .to_owned(),
-        );
-    } else if base.record.bare.is_empty() != new.record.bare.is_empty() {
-        cautions.push(
-            "only one survey also measured the disk without brokers (the bare writer), so their \
-             methods may differ"
-                .to_owned(),
-        );
+        cautions.push("change of method: the surveys were measured in different ways".to_owned());
     }
     let difference_count = cautions.len();
     for (side, own, theirs) in [("base", &one, &other), ("new", &other, &one)] {
@@ -192,9 +189,9 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     }
     let conditions = conditions([(base, &one), (new, &other)]);
     let directories = [base, new].map(measured_directory);
+    let conclusion = capacities
+        .map_or_else(|| conclusion(&tables, [base, new], [&one, &other]), capacity::difference);
     let [base, new] = [&one, &other].map(|summary| format!("{}; {}", summary.host, summary.setup));
-    let conclusion =
-        capacities.map_or_else(|| conclusion(&tables, [&one, &other]), capacity::difference);
     let findings = [one.findings, other.findings];
     Comparison {
         base,
@@ -210,34 +207,11 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     }
 }
 
-/// Returns the first directory that `survey` was given.
-fn measured_directory(survey: &Survey) -> Option<String> {
-    if survey.record.cluster.is_some() {
-        return None;
-    }
-    let path = Path::new(drive::environment(survey).filesystem.directory.text()?);
-    // A survey that ran no load recorded only the temporary folder of its disk probes, so use that
-    // folder's parent.
-    let is_scratch = path
-        .file_name()
-        .is_some_and(|name| name.to_string_lossy().starts_with(scratch::NAME_PREFIX));
-    Some(if is_scratch { path.parent()? } else { path }.display().to_string())
-}
-
-fn engines(survey: &Survey) -> Option<String> {
-    if survey.record.system() != System::Ackmark {
-        return None;
-    }
-    let result = survey.results.first()?;
-    let driver = if result.has_epoll_driver() { "epoll" } else { "uring" };
-    Some(format!(
-        "brokers on {} and the load generator on {driver}",
-        result.cells.first()?.factors.engine
-    ))
-}
-
 fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
-    let rate = |survey: &Survey, part| survey.result(part).map(|_| rate_text(survey, part));
+    let rate = |survey: &Survey, name: &str| {
+        let asked_per_s = named(survey, name)?.cells.first()?.rate.asked_per_s?;
+        Some(number(survey.record.megabytes(asked_per_s)) + " MB/s")
+    };
     let [base, new] = sides.map(|(survey, summary)| {
         let record = &survey.record;
         let speed =
@@ -252,8 +226,9 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
                 record.drive.syncs_per_s.map(|rate| number(1e3 / rate) + " ms"),
             ),
             ("slowdown", drive::slowdown(record)),
-            ("light load", rate(survey, Part::Light)),
-            ("half load", rate(survey, Part::Half)),
+            ("light load", rate(survey, LIGHT)),
+            ("half load", rate(survey, HALF)),
+            ("load", summary.findings.as_ref().map(|_| load_facts(survey).join(", "))),
             (
                 "need",
                 record.need.as_ref().map(if record.capacity.is_some() {
@@ -277,59 +252,81 @@ fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
         .collect()
 }
 
-/// Returns the record rate of `part` in each survey, and whether the two loads are equal apart from
-/// their rates.
-fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> {
-    let [base, new] = surveys.map(|survey| Some(&survey.cells(part).first()?.factors));
-    let [base, new] = [base?, new?].map(|factors| {
-        (factors.rate_per_s, (factors.record_bytes, factors.partitions, &factors.acks))
-    });
-    let has_same_linger =
-        !part.is_loaded() || loaded_linger(surveys[0]) == loaded_linger(surveys[1]);
-    Some(([base.0, new.0], base.1 == new.1 && has_same_linger))
+fn named<'a>(survey: &'a Survey, workload: &str) -> Option<&'a RunResult> {
+    survey.results.iter().find(|result| result.workload.name == workload)
 }
 
-/// Returns whether one survey took the values of `column` from short repeats (slices), and the
-/// other from long continuous runs.
-fn has_other_method([base, new]: [&Survey; 2], column: Column) -> bool {
-    let is_unbroken = matches!(
-        column.basis,
-        Some((Metric::P90 | Metric::P99, _) | (_, Part::PeakSynced | Part::Need))
-    );
-    is_unbroken && base.record.method != new.record.method
+/// Returns the result whose load the values under `heading` in the table `id` were measured at. A
+/// staircase has none, because its rows name their loads.
+fn source<'a>(survey: &'a Survey, id: &str, heading: &str) -> Option<&'a RunResult> {
+    match id {
+        "verdict" => survey.result(Part::Need),
+        "throughput" => named(survey, "survey-peak-synced"),
+        "rejoin_ms" | "outage" | "outage_details" => named(survey, "survey-gate"),
+        _ if heading.starts_with("light") => named(survey, LIGHT),
+        _ if heading.starts_with("half") => named(survey, HALF),
+        _ => None,
+    }
 }
 
-fn tables(summary: &Summary) -> impl Iterator<Item = (&'static str, &Table)> {
-    let all = summary
-        .sections
-        .iter()
-        .flat_map(|section| section.tables.iter().map(|table| (section.question, table)));
-    all.filter(|(_, table)| table.is_main)
+/// Returns the record rate of each of `sources`, and whether their loads are equal apart from that.
+fn rates([base, new]: [Option<&RunResult>; 2]) -> Option<([Option<u64>; 2], bool)> {
+    let (base, new) = (base?, new?);
+    let [one, other] = [&base.cells.first()?.factors, &new.cells.first()?.factors];
+    let shapes = [one, other].map(|own| (own.record_bytes, own.partitions, &own.acks));
+    // At half load, an earlier release chose the linger itself.
+    let has_same_linger = base.workload.name != HALF
+        || base.workload.load.get("linger") == new.workload.load.get("linger");
+    Some(([one.rate_per_s, other.rate_per_s], shapes[0] == shapes[1] && has_same_linger))
 }
 
+fn tables(summary: &Summary) -> impl Iterator<Item = (&str, &Table)> {
+    summary.sections.iter().flat_map(|section| {
+        section.tables.iter().map(move |table| (section.question.as_str(), table))
+    })
+}
+
+/// Pairs the entries of two tables by their rows' labels and their columns' headings.
 fn pairs(base: &Table, new: &Table, same_within: f64, surveys: [&Survey; 2]) -> Vec<Pair> {
     let mut pairs = Vec::new();
     for row in &base.rows {
-        let Some(twin) = new.rows.iter().find(|twin| twin.label == row.label) else { continue };
-        for (column, entries) in base.columns.iter().zip(row.entries.iter().zip(&twin.entries)) {
-            pairs.extend(Pair::of(&row.label, *column, entries, same_within, surveys));
+        for (index, column) in base.columns.iter().enumerate() {
+            let Some(twin) = new.entry(&row.label, &column.heading) else { continue };
+            let loads = rates(surveys.map(|survey| source(survey, &base.id, &column.heading)));
+            let entries = (row.at(index), twin);
+            pairs.extend(Pair::of(&row.label, column, entries, loads, same_within, surveys));
         }
     }
     pairs
 }
 
+/// Returns whether `base` and `new` differ by more than their uncertainty. Their ranges are
+/// confidence intervals if `are_intervals` is set, and otherwise predict another survey's value.
+fn are_apart(base: Figure, new: Figure, are_intervals: bool) -> bool {
+    let excludes = |range: Option<(f64, f64)>, value: f64| {
+        range.is_some_and(|(low, high)| value < low || high < value)
+    };
+    match are_intervals {
+        true => excludes(new.estimate.over(base.estimate).range, 1.0),
+        false => {
+            excludes(base.estimate.range, new.value()) && excludes(new.estimate.range, base.value())
+        }
+    }
+}
+
 impl Pair {
     fn of(
         row: &str,
-        column: Column,
+        column: &Column,
         (base, new): (&Entry, &Entry),
+        loads: Option<([Option<u64>; 2], bool)>,
         same_within: f64,
         surveys: [&Survey; 2],
     ) -> Option<Pair> {
         if base.is_missing() && new.is_missing() {
             return None;
         }
-        let (metric, part) = column.basis?;
+        let metric = column.metric?;
         let both = base.figure().zip(new.figure()).filter(|(base, new)| {
             // A lower bound cannot be ranked against a value that may lie above it.
             let is_open = |bound: &Figure, other: &Figure| {
@@ -338,15 +335,15 @@ impl Pair {
             base.value() > 0.0 && !is_open(base, new) && !is_open(new, base)
         });
         let ratio = both.map(|(base, new)| new.value() / base.value());
-        let is_outside = |figure: Figure, of: Figure| {
-            of.estimate.range.is_some_and(|(low, high)| !(low..=high).contains(&figure.value()))
-        };
+        let are_intervals = surveys.iter().all(|survey| survey.record.experiment.is_some());
         let change = ratio.filter(|ratio| {
             (ratio - 1.0).abs() > same_within
-                && both.is_some_and(|(a, b)| is_outside(a, b) && is_outside(b, a))
+                && both.is_some_and(|(base, new)| are_apart(base, new, are_intervals))
         });
-        let ([base_rate, new_rate], is_alike) = rates(surveys, part).unwrap_or(([None; 2], true));
-        let has_other_method = has_other_method(surveys, column);
+        let ([base_rate, new_rate], is_alike) = loads.unwrap_or(([None; 2], true));
+        // Short repeats and long continuous runs agree only on medians.
+        let has_other_method = surveys[0].record.method != surveys[1].record.method
+            && matches!(metric, Metric::P90 | Metric::P99 | Metric::Throughput);
         let is_same_system = surveys[0].record.system() == surveys[1].record.system();
         let is_alike = is_alike && is_same_system;
         let unlike = match is_alike && base_rate == new_rate {
@@ -364,7 +361,7 @@ impl Pair {
             },
         );
         let differs = unlike.is_none() && change.is_some();
-        let row = row.to_owned();
+        let (row, column) = (row.to_owned(), column.clone());
         let base = base.clone();
         let new = new.clone();
         Some(Pair { row, column, base, new, ratio, differs, unlike, is_slower })
@@ -373,7 +370,7 @@ impl Pair {
 
 /// Writes the conclusion: the metrics in which the new survey is slower or faster, and the largest
 /// factor for each.
-fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
+fn conclusion(tables: &[Figures], surveys: [&Survey; 2], summaries: [&Summary; 2]) -> String {
     const KINDS: [(Metric, &str); 5] = [
         (Metric::P50, "p50s"),
         (Metric::P90, "p90s"),
@@ -386,7 +383,7 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
     let sentence = |(is_slower, word): (bool, &str)| {
         let clauses = KINDS.into_iter().filter_map(|(metric, name)| {
             let own =
-                pairs().filter(|pair| pair.column.basis.is_some_and(|(own, _)| own == metric));
+                pairs().filter(|pair| pair.column.metric == Some(metric));
             let changed = own.clone().filter(|pair| pair.is_slower == Some(is_slower));
             let factors =
                 changed.clone().filter_map(|pair| pair.ratio).map(|ratio| ratio.max(1.0 / ratio));
@@ -414,24 +411,51 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
         );
     }
     if all == 0 {
-        sentences.push("The surveys have no metric in common.".to_owned());
+        let [base, new] = surveys.map(kind);
+        sentences.push(match base == new {
+            true => "The surveys have no metric in common.".to_owned(),
+            false => format!("The surveys have no metric in common: base is {base}, and new is {new}."),
+        });
     } else if open > 0 {
         sentences.push(format!(
             "{open} of {all} values cannot be compared: they lack a range, or differ in load, \
              method or system."
         ));
     }
-    let has = |metric| pairs().any(|pair| pair.column.basis.is_some_and(|(own, _)| own == metric));
+    let has = |metric| pairs().any(|pair| pair.column.metric == Some(metric));
     if has(Metric::P50) && !has(Metric::P90) && !has(Metric::P99) {
         sentences.push(
             "No tail latency was compared, so stalls do not show; raise --budget.".to_owned(),
         );
     }
-    if let [Some(base), Some(new)] =
-        summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))
-    {
-        let [base, new] = [base, new].map(str::to_uppercase);
-        sentences.insert(0, format!("The verdict was {base} and is {new}."));
+    if let [Some(base), Some(new)] = summaries.map(|summary| summary.verdict.as_ref()) {
+        sentences.insert(0, outcomes(base, new));
+    }
+    sentences.join(" ")
+}
+
+fn kind(survey: &Survey) -> &'static str {
+    match survey.record.need {
+        Some(_) => "a verdict on one load",
+        None if survey.is_earlier_survey() => "an earlier release's survey, which ran other loads",
+        None => "a survey of rising loads",
+    }
+}
+
+/// Says how the outcome changed, and that of each mode if there are several.
+fn outcomes(base: &Verdict, new: &Verdict) -> String {
+    let [before, after] = [base, new].map(|verdict| verdict.outcome.name().to_uppercase());
+    let mut sentences = vec![format!("The verdict was {before} and is {after}.")];
+    let mut modes: Vec<&String> = base.need.durability.iter().collect();
+    modes.extend(new.need.durability.iter().filter(|mode| !base.need.durability.contains(mode)));
+    if base.need.durability.len().max(new.need.durability.len()) > 1 {
+        sentences.extend(modes.into_iter().map(|mode| {
+            let [before, after] = [base, new].map(|verdict| {
+                let own = verdict.deciding_modes().into_iter().find(|own| own.durability == *mode);
+                own.map_or("not tested".to_owned(), |own| own.outcome.name().to_uppercase())
+            });
+            format!("With {}, it was {before} and is {after}.", mode_label(mode))
+        }));
     }
     sentences.join(" ")
 }
@@ -447,10 +471,16 @@ impl Comparison {
     }
 
     pub(crate) fn page(&self, base: &Survey, new: &Survey) -> String {
-        let [before, after] = &self.findings;
-        let charts = pictures::capacities(&[(", base", base), (", new", new)])
-            .map(Block::from)
-            .or_else(|| by_load::section(&[(", base", base, before), (", new", new, after)]));
+        let [first, second] = labels([base, new]).map(|label| format!(", {label}"));
+        let surveys = [(first.as_str(), base), (second.as_str(), new)];
+        let charts = match &self.findings {
+            [Some(before), Some(after)] => {
+                charts::section(&[(first.as_str(), before), (second.as_str(), after)])
+            }
+            _ => pictures::capacities(&surveys)
+                .map(Block::from)
+                .or_else(|| by_load::section(&surveys)),
+        };
         document::page("Two surveys compared", &self.blocks(charts))
     }
 
@@ -470,7 +500,9 @@ impl Comparison {
             Block::Warnings(differences.to_vec()),
             conditions.into(),
         ];
-        blocks.extend(charts.into_iter().chain(self.tables.first().map(|_| Block::note(LEGEND))));
+        let rule = if self.findings.iter().all(Option::is_some) { BY_INTERVALS } else { BY_RANGES };
+        let legend = self.tables.first().map(|_| Block::note(format!("{rule} {MARKS}")));
+        blocks.extend(charts.into_iter().chain(legend));
         blocks.extend(self.tables.iter().map(Figures::block));
         let setups = vec![("base:".into(), self.base.clone()), ("new:".into(), self.new.clone())];
         blocks.push(Block::section("Hosts and setups", vec![Block::Labelled(setups)]));
@@ -519,11 +551,29 @@ impl Figures {
                 change.into(),
             ]);
         }
-        let unit = match self.id {
+        let unit = match self.id.as_str() {
             "p90_ms" => " (p90, ms)",
             id if id.ends_with("_ms") => " (ms)",
             _ => "",
         };
         Block::section(format!("{}{unit}", self.question), vec![table.into()])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::studies::shared::estimate::Estimate;
+
+    #[test]
+    fn two_intervals_differ_only_if_that_of_their_ratio_excludes_one() {
+        let figure = |value: f64| {
+            Figure::from(Estimate { value, range: Some((value / 1.1, value * 1.1)), rounds: 4 })
+        };
+        // Each value is outside the other's range, but the two errors together are 14 %.
+        assert!(are_apart(figure(100.0), figure(112.0), false));
+        assert!(!are_apart(figure(100.0), figure(112.0), true));
+        assert!(are_apart(figure(100.0), figure(116.0), true));
+        assert!(are_apart(figure(116.0), figure(100.0), true));
     }
 }
