@@ -33,6 +33,9 @@ pub(crate) struct Floor {
     pub(crate) ns: u64,
     /// The size of the cell's batches, at which the floor was measured.
     pub(crate) batch_bytes: u64,
+    /// Whether the floor has no sync. Such floors vary most between runs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cached: bool,
 }
 
 impl Floor {
@@ -40,7 +43,8 @@ impl Floor {
         let acknowledged = &cell.latency.acknowledged;
         let records = acknowledged.count.checked_div(acknowledged.events())?;
         let batch_bytes = records.saturating_mul(cell.factors.record_bytes as u64);
-        Some(Floor { ns: cell.floor.as_ref()?.floor_ns, batch_bytes })
+        let is_cached = cell.factors.durability.starts_with("page-cache");
+        Some(Floor { ns: cell.floor.as_ref()?.floor_ns, batch_bytes, is_cached })
     }
 }
 
@@ -105,7 +109,9 @@ impl FloorChange {
         let of_failed = Sums::of(failed()).unwrap_or(of_run);
         let ratio = of_failed.new_ns / of_failed.base_ns;
         let explains_half = ratio.powi(2) >= worsening;
-        let suspect = if of_failed.is_slower() && of_run.is_slower() {
+        // Without a synced cell, nothing steadies the sum, so it must rise further.
+        let is_cached = metrics.iter().filter_map(|own| own.floors).all(|(_, new)| new.is_cached);
+        let suspect = if of_failed.is_slower(1) && of_run.is_slower(if is_cached { 2 } else { 1 }) {
             Suspect::Machine
         } else if ratio < STEADY_RATIO_MAX && !explains_half && !was_disturbed {
             Suspect::Commit
@@ -165,11 +171,12 @@ impl Sums {
         })
     }
 
-    fn is_slower(&self) -> bool {
+    /// Returns whether the floors rose by the least clear ratio, raised to `power`.
+    fn is_slower(&self, power: i32) -> bool {
         let ratio_min = match self.runs < MEDIAN_RUNS_MIN {
             true => SLOWER_RATIO_MIN_OF_FEW_RUNS,
             false => SLOWER_RATIO_MIN,
         };
-        self.new_ns >= ratio_min * self.expected_ns
+        self.new_ns >= ratio_min.powi(power) * self.expected_ns
     }
 }

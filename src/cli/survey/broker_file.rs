@@ -9,7 +9,7 @@ use crate::config::client_files::{self, Setting};
 use crate::config::difference::Difference;
 use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
-use crate::harness::deployment::kafka::UnstoredProperties;
+use crate::harness::deployment::kafka::{UnstoredProperties, escaped};
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::studies::shared::need::Need;
 
@@ -257,15 +257,6 @@ impl BrokerFile {
             need.setup.flushing = Some(flushing);
         }
     }
-}
-
-/// Returns `value` as a Java properties file must have it.
-fn escaped(value: &str) -> String {
-    let escape = |unit: u16| match u8::try_from(unit) {
-        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    value.encode_utf16().map(escape).collect()
 }
 
 /// Returns whether a setting is safe to store even if Kafka does not document its key: a tuning key

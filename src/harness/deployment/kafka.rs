@@ -241,7 +241,7 @@ impl Nodes<'_> {
         own: &[(&str, String)],
     ) -> Result<PathBuf, ClusterError> {
         let data_dir = self.data_dir(name);
-        let node = [("node.id", id.to_string()), ("log.dirs", data_dir.display().to_string())];
+        let node = [("node.id", id.to_string()), ("log.dirs", escaped(&data_dir.to_string_lossy()))];
         let mut shared = self.shared();
         // Drop a property of `SHARED` if the node's own properties, which include
         // `cluster.kafka_properties`, set it too. That lets a user give it a value that Kafka
@@ -370,6 +370,15 @@ fn write(file: &Path, text: &str) -> Result<(), ClusterError> {
     fs::write(file, text).map_err(|source| ClusterError::Files { path: file.to_owned(), source })
 }
 
+/// Returns `value` as a Java properties file must have it.
+pub(crate) fn escaped(value: &str) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    value.encode_utf16().map(escape).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -387,6 +396,21 @@ mod tests {
             fs::write(folder.path().join(name), "").expect("a writable folder");
         }
         assert_eq!(Jars::find(folder.path()).expect("it is there").version(), "4.1.2");
+    }
+
+    #[test]
+    fn a_data_directory_is_written_as_java_reads_it() {
+        let parent = tempfile::tempdir().expect("a temporary folder");
+        let folder = &parent.path().join("josé");
+        fs::create_dir(folder).expect("a writable folder");
+        let unstored = UnstoredProperties::default();
+        let jars = &Jars { folder: PathBuf::from("jars"), version: String::new(), unstored };
+        let workload = Workload::from_text(Path::new("n.toml"), "name = 'n'").expect("a good one");
+        let (settings, controller) = (&workload.cluster, SocketAddr::from(([127, 0, 0, 1], 9093)));
+        let nodes = Nodes { jars, folder, settings, controller, controller_relay_address: None };
+        nodes.broker(BrokerId(1), controller, None).expect("a writable folder");
+        let told = fs::read_to_string(folder.join("broker-1.properties")).expect("a file");
+        assert!(told.contains("/jos\\u00e9/broker-1\n"), "{told}");
     }
 
     /// The failover times of Kafka and ackmark are comparable only if both get the same session

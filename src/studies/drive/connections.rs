@@ -126,6 +126,15 @@ impl Clients {
         }
     }
 
+    /// Leaves out the consumers for which a broker that leads `partitions` has no partition.
+    pub(super) fn for_leader_of(self, partitions: u32) -> Clients {
+        Clients {
+            consumers: self.consumers.min(partitions),
+            per_subscription: self.per_subscription.min(partitions),
+            ..self
+        }
+    }
+
     /// Returns the most connections that these clients have open to one broker.
     pub(crate) fn connections(self) -> u32 {
         let threads = self.threads.min(self.producers);
@@ -238,6 +247,21 @@ fn confirmed_limit(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_gets_no_more_consumers_than_it_leads_partitions() {
+        let all = Clients {
+            producers: 100,
+            consumers: 100,
+            threads: 1,
+            per_producer: 1,
+            further_subscriptions: 0,
+            per_subscription: 100,
+            cross_checks: false,
+        };
+        assert_eq!((all.room_needed(), all.for_leader_of(34).room_needed()), (274, 186));
+        assert_eq!(all.for_leader_of(500), all);
+    }
 
     fn limit(answered: u32) -> ConnectionLimit {
         ConnectionLimit { broker: 1, answered, is_per_address: false }

@@ -147,12 +147,15 @@ fn needed_flag(workload: &Workload, length: Duration, has_unpaced: bool) -> Stri
 /// Fails if the workload's clients would leave a broker too few connections for other clients.
 /// Unlike a verdict's clients, they are never reduced, since the workload specifies them.
 fn check_connections(target: &Target<'_>, workload: &Workload) -> Result<(), DriveError> {
-    let needed = Clients::of(workload, 1).room_needed();
+    let partitions = workload.matrix.partitions.iter().copied().max().unwrap_or(1);
+    let led = partitions.div_ceil(target.cluster.brokers.max(1));
+    let needed = Clients::of(workload, 1).for_leader_of(led).room_needed();
     match target.connection_limit_below(needed)? {
         None => Ok(()),
         Some(limit) => Err(DriveError::Unusable(format!(
             "{limit}, and the workload needs {needed} to leave room for other clients: {}, lower \
-             load.producers or connections, or add --not-in-use if the cluster has no other clients",
+             load.producers, consumers or connections, or add --not-in-use if the cluster has no \
+             other clients",
             limit.advice()
         ))),
     }

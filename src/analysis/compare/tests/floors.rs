@@ -30,7 +30,9 @@ fn judged(new: &RunResult) -> Judgement {
 #[test]
 fn a_failure_says_once_whether_the_floors_rose_too() {
     for (latencies, floors, words) in [
-        (2.0, 2.0, "became slower too (+100 %). Look at the machine first.\n"),
+        (3.0, 3.0, "became slower too (+200 %). Look at the machine first.\n"),
+        // These floors have no sync, and so can double on a steady machine.
+        (2.0, 2.3, "changed by +130 %, which leaves the cause open. Run again.\n"),
         (2.0, 1.0, "did not become clearly slower (+0 %). Look at the commit first.\n"),
         (2.0, 0.5, "did not become clearly slower (-50 %). Look at the commit first.\n"),
         (2.0, 1.5, "changed by +50 %, which leaves the cause open. Run again.\n"),
@@ -68,7 +70,7 @@ fn metric(cell: &str, base_us: u64, new: Floor, failed_by: Option<f64>) -> Compa
 }
 
 fn floor(us: u64, batch_kib: u64) -> Floor {
-    Floor { ns: 1_000 * us, batch_bytes: batch_kib << 10 }
+    Floor { ns: 1_000 * us, batch_bytes: batch_kib << 10, is_cached: false }
 }
 
 #[test]

@@ -19,7 +19,7 @@ const SLOW_COMMIT: Night = (200.0, 55);
 
 fn night(index: usize, (p50_us, floor_us): Night) -> Entry {
     let mut run = run(index, p50_us);
-    run.cells[0].floor = Some(Floor { ns: 1_000 * floor_us, batch_bytes: 1_024 });
+    run.cells[0].floor = Some(Floor { ns: 1_000 * floor_us, batch_bytes: 1_024, is_cached: false });
     run
 }
 
