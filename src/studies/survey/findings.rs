@@ -120,7 +120,7 @@ impl Bounded {
         Bounded { value, low: range.map(|(low, _)| low), high: range.map(|(_, high)| high) }
     }
 
-    fn mean(rounds: impl Iterator<Item = f64>) -> Option<Bounded> {
+    pub(super) fn mean(rounds: impl Iterator<Item = f64>) -> Option<Bounded> {
         let values: Vec<f64> = rounds.collect();
         let mean = Some(values.iter().mean()).filter(|mean| mean.is_finite())?;
         Some(Bounded::new(mean, arithmetic_interval(&values)))

@@ -2,6 +2,7 @@
 //! state.
 
 use super::experiment::Side;
+use super::findings::Bounded;
 use super::rounds::Runner;
 use super::setup;
 use super::workloads::STEADY_NAME;
@@ -11,7 +12,6 @@ use crate::analysis::results::steady::BurstReason;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::runtime::measure::warning::{Severity, Warning};
-use crate::studies::shared::estimate::Estimate;
 use crate::studies::shared::machine::Result;
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::questions::mode_label;
@@ -21,6 +21,8 @@ use crate::studies::shared::workloads::mode_named;
 /// The seconds that the run needs for starting, and for deleting its data. Fitted on a virtual disk.
 const OVERHEAD_S: f64 = 5.0;
 const LENGTH_S_MIN: f64 = 5.0;
+/// The number of tenths at the end of the run from which its throughput is estimated.
+pub(super) const PARTS: usize = 5;
 
 /// The throughput in the second half of the run.
 #[derive(Debug)]
@@ -29,7 +31,7 @@ pub(crate) struct Steady {
     pub(crate) label: String,
     pub(crate) seconds: u64,
     pub(crate) gigabytes: f64,
-    pub(crate) megabytes_per_s: Estimate,
+    pub(crate) megabytes_per_s: Bounded,
     /// The reasons why the run had not reached steady state, if it had not.
     pub(crate) doubt: Option<String>,
 }
@@ -115,7 +117,7 @@ impl Steady {
             label: mode_label(&cell.factors.durability).to_owned(),
             seconds: seconds + cell.warmup_s().unwrap_or(0.0) as u64,
             gigabytes: written_bytes(result)? / 1e9,
-            megabytes_per_s: Estimate::of(&(1..=5).map(rate).collect::<Vec<_>>())?,
+            megabytes_per_s: Bounded::mean((1..=PARTS as u64).filter_map(rate))?,
             doubt: (state.state != "steady").then(|| BurstReason::join(&state.reasons)),
         })
     }

@@ -2,6 +2,7 @@
 //! `ackmark compare` pairs.
 
 use super::findings::{Aspect, Bounded, Findings};
+use super::steady::PARTS;
 use super::summary::{megabytes, quantity, signed};
 use crate::studies::shared::figure::Figure;
 use crate::studies::shared::questions::drive;
@@ -68,7 +69,7 @@ fn maxima(findings: &Findings) -> Table {
 fn steady(findings: &Findings) -> Table {
     let rows = findings.steady.iter().map(|steady| {
         let entries = [
-            Entry::Figure(steady.megabytes_per_s.into()),
+            Entry::Figure(steady.megabytes_per_s.estimate(PARTS).into()),
             Entry::Text(steady.seconds.to_string()),
             Entry::Text(number(steady.gigabytes)),
         ];

@@ -84,9 +84,15 @@ pub(crate) fn decisive(survey: &Survey) -> Vec<String> {
 /// continuous run at a fixed rate among them.
 pub(crate) fn is_common<'a>(cause: &Cause, cells: impl Iterator<Item = &'a Cell> + Clone) -> bool {
     let is_hit = |repeat: &&Repeat| cause.level(&repeat.contamination) > 1.0;
-    let all = cells.clone().flat_map(|cell| &cell.repeats);
-    let mut unbroken = cells.filter(|cell| is_long_run(cell)).flat_map(|cell| &cell.repeats);
-    all.clone().filter(is_hit).count() as f64 > DISTURBED_FRACTION_NOTED * all.count() as f64
+    // The runs at maximum throughput are few, so they are counted apart from the others.
+    let is_frequent = |is_maximum: bool| {
+        let own = cells.clone().filter(|cell| (cell.factors.load_mode == "max") == is_maximum);
+        let all = own.flat_map(|cell| &cell.repeats);
+        all.clone().filter(is_hit).count() as f64 > DISTURBED_FRACTION_NOTED * all.count() as f64
+    };
+    let mut unbroken = cells.clone().filter(|cell| is_long_run(cell)).flat_map(|cell| &cell.repeats);
+    is_frequent(false)
+        || is_frequent(true)
         || unbroken.any(|repeat| is_hit(&repeat))
 }
 
