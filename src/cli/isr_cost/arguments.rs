@@ -16,6 +16,7 @@ use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::long_outage::load::Adjustable;
 use crate::studies::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
+use crate::studies::isr_cost::outage::AWAY_MAX;
 use crate::studies::isr_cost::plan::Choices;
 use crate::studies::isr_cost::run::{Job, Measurement};
 use crate::studies::shared::request::{Options, Request};
@@ -59,7 +60,7 @@ pub struct IsrCostArguments {
     durability: Vec<String>,
     /// How long the followers are paused in each short outage, 200ms to 5s [default: 200ms, or
     /// longer for slow disks and controllers]
-    #[arg(long, value_name = "TIME", value_parser = flags::outage)]
+    #[arg(long, value_name = "TIME", value_parser = outage)]
     outage: Option<Duration>,
     /// Number of replicas of each partition, 1 to 9, each on its own broker
     #[arg(long, value_name = "N", default_value_t = 3)]
@@ -136,6 +137,12 @@ struct LongFlags {
     /// Directory of Apache Kafka's jars; `ackmark fetch-kafka` downloads them
     #[arg(long, value_name = "DIR", default_value = "target/kafka", requires = "system")]
     kafka: PathBuf,
+}
+
+fn outage(text: &str) -> Result<Duration, String> {
+    let away = duration_from_str(text)?;
+    let allowed = Duration::from_millis(200)..=AWAY_MAX;
+    allowed.contains(&away).then_some(away).ok_or("must be 200ms to 5s".to_owned())
 }
 
 fn long_outage(text: &str) -> Result<Duration, String> {

@@ -73,7 +73,7 @@ pub(in crate::cli) struct NeedFlags {
 #[command(next_help_heading = "Sizes and limits")]
 pub(super) struct TuningFlags {
     /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB for each
-    /// device]
+    /// disk, not counting mirrors]
     #[arg(long, value_name = "SIZE", value_parser = size)]
     max_write: Option<u64>,
     /// Number of event loops (shards) of each broker [default: by the cores]
@@ -282,7 +282,6 @@ impl NeedFlags {
 
     fn need(&self, system: System, producers: Described) -> Result<Option<Need>, Failure> {
         let Described { acks, linger, mut setup } = producers;
-        setup.producers.has_java_defaults &= system.profile().has_own_brokers;
         let record_bytes = self.record_bytes(&mut setup);
         let bytes_per_s = match self.need {
             None => return Ok(None),

@@ -143,8 +143,6 @@ impl ProducerFlags {
         let (client, mut file) = self.file(inherited.properties)?;
         choices.producers.has_file = client.is_some() || !file.settings.is_empty();
         choices.producers.client = self.client.or(client).unwrap_or_default();
-        choices.producers.has_java_defaults = choices.producers.client == Client::Java
-            && (self.producer_config.is_some() || self.client.is_some());
         file.complete(&mut choices);
         if let Some(refusal) = file.refusal {
             return Err(refusal);

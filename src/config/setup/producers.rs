@@ -45,10 +45,13 @@ pub(crate) struct Producers {
     /// releases up to 27354fc8 recorded this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) are_of_application: bool,
-    /// Whether producers for ackmark's own brokers have the Java client's defaults instead of those
-    /// that a survey chooses, because the user described Java producers.
+    /// Whether producers for ackmark's own brokers have the Java client's defaults. Earlier
+    /// releases chose others, unless the user described Java producers.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_java_defaults: bool,
+    /// Whether the user's file chose a sticky partitioner. The workload stores the choice.
+    #[serde(skip)]
+    pub(crate) ignores_keys: bool,
     /// The number of producers.
     pub(crate) count: Option<u32>,
     /// Whether `count` came from `--driver-threads`.
@@ -130,6 +133,7 @@ impl Producers {
             ("send_buffer_bytes", self.send_buffer_bytes.map(|bytes| format!("{bytes}B"))),
             ("request_bytes_max", self.request_bytes_max.map(|bytes| format!("{bytes}B"))),
             ("batch_records_max", self.batch_records_max.map(|count| count.to_string())),
+            ("partitioner", self.ignores_keys.then(|| "sticky".to_owned())),
             ("sticky_ms", self.sticky_ms.map(|ms| ms.to_string())),
             ("retry", self.never_retries.then(|| "never".to_owned())),
             ("compression", self.compresses().then(|| self.compression.name().to_owned())),

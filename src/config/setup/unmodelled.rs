@@ -117,7 +117,7 @@ pub(crate) fn effect(
         _ if key.starts_with("partitioner") && has_partitioner => {
             Effect::Note("--set partitioner overrides it")
         }
-        _ if key == "partitioner.ignore.keys" || STICKY_PARTITIONERS.contains(&value) => {
+        _ if ignores_keys(key, value) => {
             Effect::Note("the test's records have no keys")
         }
         _ if key.starts_with("partitioner") => Effect::Difference {
@@ -127,6 +127,13 @@ pub(crate) fn effect(
         "transactional.id" => TRANSACTIONS,
         _ => Effect::Difference { instead: "the test uses the client's default", remedy: "" },
     }
+}
+
+/// Returns whether the setting `key` = `value` makes a producer fill one partition's batch at a time,
+/// whatever its records' keys.
+pub(crate) fn ignores_keys(key: &str, value: &str) -> bool {
+    (key == "partitioner.ignore.keys" && !value.eq_ignore_ascii_case("false"))
+        || STICKY_PARTITIONERS.contains(&value)
 }
 
 /// The effect of a setting that makes the producers write in transactions.

@@ -10,7 +10,6 @@ use std::thread::JoinHandle;
 use std::time::Instant;
 
 use super::filesystem::for_each_file;
-use super::flushers::{THREADS_PER_FOLDER_MAX, entries};
 use super::samplers::dirty::{self, DirtyReading};
 use super::samplers::monitor::Directory;
 use super::system_calls::write_range_back;
@@ -23,6 +22,7 @@ use crate::runtime::measure::write_back::{FinalSync, LogWriteBack};
 const PIECES: u64 = 32;
 const PIECES_AHEAD: u64 = 2;
 const PIECE_BYTES_MIN: u64 = 2 << 20;
+const THREADS_PER_FOLDER_MAX: usize = 16;
 
 /// A running sync of the brokers' logs. Dropping it abandons the file ranges whose write-back has
 /// not been started yet.
@@ -45,6 +45,15 @@ struct DriveSync {
     workers: Vec<JoinHandle<()>>,
     readings: Vec<DirtyReading>,
     took_s: f64,
+}
+
+/// Returns the paths in `folder`. They are sorted, so that the logs of one topic are adjacent and
+/// are thus assigned to different threads.
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
 }
 
 impl LogSync {

@@ -15,7 +15,6 @@ pub mod cpu;
 pub mod device;
 pub mod direct_io;
 pub mod filesystem;
-pub(crate) mod flushers;
 pub(crate) mod host_facts;
 pub mod kernel;
 pub mod limits;

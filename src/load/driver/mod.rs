@@ -58,7 +58,6 @@ mod trackers;
 
 #[cfg(feature = "internals")]
 pub use batcher::Batcher;
-pub(crate) use cell::TICK;
 pub use progress::{Phase, Progress};
 
 const CLIENT_ID: &str = crate::load::client::quotas::DRIVER_CLIENT_ID;

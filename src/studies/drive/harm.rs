@@ -348,7 +348,7 @@ pub(crate) fn on_throttle(behind_s: f64, p99_limit_s: f64) -> Option<Sign> {
 /// Returns a reason to stop a workload whose load of `duration` is so far behind its schedule that a
 /// verdict's load would be abandoned.
 pub(crate) fn on_backlog(behind_s: f64, duration: Duration) -> Option<Sign> {
-    let cutoff = Cutoff { records_max: f64::INFINITY, stall_max: Duration::ZERO };
+    let cutoff = Cutoff { stall_max: Duration::ZERO };
     (behind_s > cutoff.backlog_max(duration).as_secs_f64())
         .then_some(Sign::BehindSchedule { seconds: behind_s })
 }

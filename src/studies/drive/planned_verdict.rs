@@ -17,17 +17,16 @@ use crate::studies::drive::cluster::Cluster;
 use crate::studies::drive::harm::Sign;
 use crate::studies::drive::shares::ledger::Ledger;
 use crate::studies::drive::shares::topic_clock::EndReading;
-use crate::studies::shared::budget::{Budget, VERDICT_S_MIN, WriteCap};
+use crate::studies::shared::budget::WriteCap;
+use crate::studies::shared::cost::batch_bytes;
 use crate::studies::shared::disk_probes::Drive;
-use crate::studies::shared::footprint::batch_bytes;
 use crate::studies::shared::generator::Work;
 use crate::studies::shared::need::{self, Finding, Need};
 use crate::studies::shared::plan::Plan;
 use crate::studies::shared::producers;
 use crate::studies::shared::request::{Options, SurveyError, SurveyRun};
-use crate::studies::shared::schedule::{Cost, Step};
 use crate::studies::shared::stored::{Record, Survey};
-use crate::studies::shared::workloads::{ALL_MODES, Part, Site};
+use crate::studies::shared::workloads::{Part, Site};
 use crate::studies::shared::{feasible, sizing};
 
 /// The shortest linger at which a light load produces and consumes on the same thread, which saves
@@ -76,12 +75,10 @@ impl PlannedVerdict {
             RunLength::Step { seconds } => Some(seconds),
         };
         let cap_bytes = options.cluster_write_bytes_max();
-        let budget =
-            Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
         // Only the load generator runs on this machine, so only the plan's threads and default
         // sizes are used.
-        let host = sizing::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
-        let plan = Plan::new(&host, &budget, options.sizes);
+        let host = sizing::describe(&[HostFacts::size()], u64::MAX, &Drive::default());
+        let plan = Plan::new(&host, options.sizes);
         let mut record = Record {
             cluster: Some(cluster),
             notes: options
@@ -92,7 +89,7 @@ impl PlannedVerdict {
             need: Some(need.clone()),
             modes: need.durability.clone(),
             settings: options.settings.clone(),
-            ..Record::new(time::rfc3339(SystemTime::now()), budget.total.seconds, plan)
+            ..Record::new(time::rfc3339(SystemTime::now()), time.as_secs_f64(), plan)
         };
         let work = (options.sizes.driver_threads.is_none())
             .then(|| producers::size_threads(&mut record, need, host.cpus));
@@ -105,20 +102,14 @@ impl PlannedVerdict {
             f64::from(share.count) * stored_bytes_per_s(&share.heaviest_part_of(whole), &record)
         });
         let run_bytes_per_s = f64::from(record.replicas()) * whole_bytes_per_s;
-        let run_s =
-            step_s.or(budget.run_s(Step::Need, 1, run_bytes_per_s, 0.0)).unwrap_or(VERDICT_S_MIN);
+        let cap = WriteCap { bytes: cap_bytes, run_bytes_per_s, fixed_bytes: 0.0 };
+        let run_s = step_s.unwrap_or_else(|| cap.run_s(record.budget_s, whole));
         if step_s.is_none() {
-            feasible::admits(
-                &mut record,
-                whole,
-                run_s,
-                WriteCap { bytes: cap_bytes, run_bytes_per_s, fixed_bytes: 0.0 },
-            );
+            feasible::admits(&mut record, whole, run_s, cap);
         }
         let overload = step_s.map(|_| need.overload());
-        let site =
-            Site { modes: ALL_MODES.into(), free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
-        let text = Part::Need.toml(&record, &site, 1);
+        let site = Site { free_bytes: u64::MAX, memory_bytes: u64::MAX, run_s };
+        let text = Part::Need.toml(&record, &site);
         let mut workload = Workload::from_text(Path::new("drive"), &text)?;
         workload.differences.merge(&need.setup.differences);
         if record.cluster.as_ref().is_some_and(|cluster| cluster.given_topic.is_some()) {
@@ -202,7 +193,7 @@ impl PlannedVerdict {
             times_reads: self.record.limits_reads(),
             late_limit: Part::Need.late_limit(&self.record),
             p99_limit: crate::studies::shared::tail::p99_limit(&self.record),
-            ..Part::Need.method(f64::INFINITY)
+            ..Part::Need.method()
         };
         self.record.foregone.is_none().then(|| (self.workload.clone(), method))
     }
@@ -265,7 +256,7 @@ fn stored_bytes_per_s(need: &Need, record: &Record) -> f64 {
     // A sticky producer has at most two open batches. Any other producer has one for each
     // partition.
     let each = if record.settings.contains_key("partitioner") { record.partitions() } else { 2 };
-    let open = record.partitions() + each * (producers::count(record, need).unwrap_or(1) - 1);
+    let open = record.partitions() + each * (producers::count(record, need) - 1);
     let full = need.batches_per_s();
     let lingered = f64::from(open) / need.linger().as_secs_f64();
     batch_bytes(records, need.record_bytes.into(), full + lingered)

@@ -8,8 +8,7 @@ use crate::analysis::results::culprit::broker_names;
 use crate::config::workload::Workload;
 use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::inspection::Inspection;
-use crate::studies::shared::budget::Budget;
-use crate::studies::shared::schedule::{Cost, Step};
+use crate::studies::shared::budget::VERDICT_BYTES_FRACTION;
 
 /// What the cluster does not reveal about the room for a load.
 pub(super) struct UnknownRoom {
@@ -96,9 +95,7 @@ pub(super) fn needed_by(
     };
     // One more second keeps rounding from shortening the run.
     let seconds = (load.warmup + load.duration).as_secs_f64() + 1.0;
-    let usable_fraction =
-        Budget::new(Cost { seconds, bytes: 1.0 }, &[Step::Need]).bytes(Step::Need);
-    bytes_per_s * seconds / usable_fraction
+    bytes_per_s * seconds / VERDICT_BYTES_FRACTION
 }
 
 /// Returns the `--max-write` flag that allows at least `bytes`, in whole megabytes and with two

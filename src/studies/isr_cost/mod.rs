@@ -12,7 +12,7 @@ pub(crate) mod compare;
 pub(crate) mod findings;
 mod headline;
 pub(crate) mod long_outage;
-mod outage;
+pub(crate) mod outage;
 pub(crate) mod page;
 pub(crate) mod plan;
 pub(crate) mod run;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 /// The longest pause of the followers, which is well within the brokers' session timeout.
-pub(super) const AWAY_MAX: Duration = Duration::from_secs(5);
+pub(crate) const AWAY_MAX: Duration = Duration::from_secs(5);
 /// The lag limit (`replica.lag.time.max.ms`) on fast disks and networks. The limit is short, so
 /// that many outages fit into the budget.
 pub(super) const LAG_LIMIT: Duration = Duration::from_millis(80);

@@ -86,6 +86,9 @@ pub(crate) struct Device {
     /// The limits that the brokers' control groups put on writes to this device.
     #[serde(default)]
     pub(crate) write_limits: WriteLimits,
+    /// The number of disks over which the device spreads its writes, or 0 if that is unknown.
+    #[serde(skip)]
+    pub(crate) stripes: u64,
 }
 
 impl Device {

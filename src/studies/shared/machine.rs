@@ -68,11 +68,6 @@ pub(crate) trait Machine {
         Duration::ZERO
     }
 
-    /// Returns the most files that a broker may open, if that is limited and known.
-    fn open_files_max(&self) -> Option<u64> {
-        None
-    }
-
     /// Returns how many of `wanted` rings of `io_uring` fit into this machine's locked memory.
     fn rings_available(&self, wanted: usize) -> usize {
         wanted

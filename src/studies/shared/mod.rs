@@ -4,7 +4,7 @@
 //! a [`need`] come from those, and a series of verdicts gives a [`capacity`].
 //!
 //! [`plan`] sizes the load of a [`request`], and [`workloads`] writes it as TOML. [`budget`] sets
-//! the length of the unbroken runs, and [`schedule`] fills the remaining time with rounds of slices.
+//! the length of a verdict's runs, and [`cost`] estimates their time, bytes and space.
 //! Clocks, disks and clusters are reached through [`machine`], and [`stored`] saves the results.
 //! [`findings`] computes each reported value (a [`figure`]) once. [`questions`] arranges the
 //! findings in the tables of a [`summary`], which [`terminal_summary`], [`page`] (the HTML report)
@@ -13,18 +13,16 @@
 pub(super) mod budget;
 pub(crate) mod capacity;
 pub(crate) mod compare;
-pub(super) mod cost;
+pub(crate) mod cost;
 pub(super) mod disk_probes;
 pub(super) mod disks;
 pub(super) mod estimate;
 pub(super) mod feasible;
 pub(super) mod figure;
 pub(super) mod findings;
-pub(super) mod footprint;
 pub(super) mod generator;
 pub(super) mod judge;
 pub(super) mod machine;
-pub(super) mod memory;
 pub(crate) mod need;
 mod notes;
 pub(crate) mod page;
@@ -39,7 +37,6 @@ pub(super) mod record_file;
 pub(crate) mod request;
 pub(super) mod results;
 pub(super) mod rolls;
-pub(crate) mod schedule;
 pub(super) mod segments;
 pub(crate) mod settings;
 pub(super) mod sizing;

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::budget::VERDICT_S_MIN;
 use super::system::System;
-use super::workloads::{BATCH_BYTES, LINGER};
 use crate::config::setup::Setup;
 use crate::config::setup::producers::{
     BATCH_HEADER_BYTES, FRAMING_BYTES, JAVA_BATCH_BYTES, JAVA_LINGER,
@@ -21,8 +20,7 @@ const ROLL_STALL_MAX: Duration = Duration::from_secs(25);
 /// A run is planned to produce this multiple of `BATCHES_MIN`, because the actual number of batches
 /// varies.
 const BATCHES_MARGIN: f64 = 1.05;
-/// The default linger is at most the latency limit divided by this number, so that a linger that
-/// the user did not choose cannot decide the verdict. The value is a convention.
+/// The linger that earlier releases chose was at most the latency limit divided by this number.
 const LINGERS_PER_LIMIT: f64 = 10.0;
 
 /// The lowest rate, in records per second, that `--need` accepts. Below it, a short repeat has too
@@ -30,8 +28,11 @@ const LINGERS_PER_LIMIT: f64 = 10.0;
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
 /// The fewest batches from which a p99 is computed, so that ten batches lie beyond it.
 const BATCHES_MIN: f64 = 1_000.0;
-/// Up to this rate, in records per second, the default linger on ackmark's brokers is zero, so each
-/// record is sent in its own request.
+/// The batch size and the longest linger that earlier releases chose for ackmark's brokers. Their
+/// stored verdicts are judged with these.
+const BATCH_BYTES: u64 = 512 << 10;
+const LINGER: Duration = Duration::from_millis(1);
+/// Up to this rate, in records per second, earlier releases chose no linger.
 const UNBATCHED_PER_S_MAX: u64 = 2_000;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -142,14 +143,14 @@ impl Need {
         self.durability.len() * if self.system.profile().has_control { 2 } else { 1 }
     }
 
-    /// Returns whether the producers' unset settings are the defaults of Kafka's Java client. If
-    /// not, the survey chooses them to suit ackmark's brokers.
+    /// Returns whether the producers' unset settings are the defaults of Kafka's Java client. That
+    /// is false only in the verdicts that earlier releases stored.
     pub(crate) fn has_java_defaults(&self) -> bool {
         !self.system.profile().has_own_brokers || self.setup.producers.has_java_defaults
     }
 
     /// Returns the producers' linger. Unless the user set it, this is the Java producer's default
-    /// or, if the survey chooses it, at most a tenth of the latency limit.
+    /// or, if an earlier release chose it, at most a tenth of the latency limit.
     pub(crate) fn linger(&self) -> Duration {
         let most = self.limit_ms().map_or(LINGER, |ms| {
             Duration::from_secs_f64(ms / (1e3 * LINGERS_PER_LIMIT)).min(LINGER)

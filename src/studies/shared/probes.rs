@@ -9,7 +9,7 @@ use crate::studies::shared::disk_probes::{DEEP_WRITE_BYTES, WRITE_BYTES, WRITERS
 use crate::studies::shared::plan::REPLICAS;
 
 pub(crate) const ALL_REPLICAS: [usize; REPLICAS as usize] = [0, 1, 2];
-pub(crate) const PROBE_LENGTH: Duration = Duration::from_millis(400);
+const PROBE_LENGTH: Duration = Duration::from_millis(400);
 /// The length of each of the three probes of the sync rate, of which the fastest counts.
 const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
 /// Each file of a sync probe may use the free space divided by this number. The 18 files of those

@@ -54,7 +54,7 @@ pub(crate) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work 
     // Count the producers as if there were one thread, so that their number does not depend on this
     // machine.
     record.plan.driver_threads = 1;
-    let producers = count(record, need).unwrap_or(1);
+    let producers = count(record, need);
     let work = Work::of(record, need, producers);
     let most = record.cluster.as_ref().and_then(|cluster| cluster.threads_max);
     record.plan.driver_threads = work.threads(cpus.min(most.unwrap_or(u32::MAX).into()));
@@ -69,13 +69,9 @@ pub(crate) fn round_trips_s(record: &Record) -> (f64, f64) {
     (measured_ms.map_or(zone_s, |ms| ms / 1e3), zone_s)
 }
 
-/// Returns the value of `load.producers` for `need`, or `None` if the partitions are divided among
-/// the threads instead.
-pub(crate) fn count(record: &Record, need: &Need) -> Option<u32> {
+/// Returns the value of `load.producers` for `need`.
+pub(crate) fn count(record: &Record, need: &Need) -> u32 {
     let producers = &need.setup.producers;
-    if need.system.profile().has_own_brokers {
-        return producers.are_independent().then(|| producers.count.unwrap_or(threads(record)));
-    }
     let (client_trip_s, replica_trip_s) = round_trips_s(record);
     // With `--share`, this process runs its part of the producers that the whole load would get.
     let share = record.share().map(Share::stripe).unwrap_or_default();
@@ -92,10 +88,10 @@ pub(crate) fn count(record: &Record, need: &Need) -> Option<u32> {
         (share.part_of(enough_for(producers, demand) as usize) as u32).max(threads(record));
     let most = record.cluster.as_ref().and_then(|cluster| cluster.producers_max);
     if let Some(named) = producers.named_count() {
-        return Some(named);
+        return named;
     }
     let unnamed = producers.count.unwrap_or(chosen.min(most.unwrap_or(u32::MAX)));
-    Some(unnamed.min(QUEUES_MAX / record.partitions().max(1)))
+    unnamed.min(QUEUES_MAX / record.partitions().max(1))
 }
 
 /// Makes comparisons and histories ignore the number of producers in `result`, unless `--producers`

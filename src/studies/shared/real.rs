@@ -7,7 +7,6 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Resource, getrlimit};
 
 use super::machine::{Machine, Result, Work};
 use super::probes::ALL_REPLICAS;
@@ -210,6 +209,7 @@ impl Machine for RealMachine {
                     name: directory.device.clone(),
                     replicas: vec![replica],
                     write_limits: directory.write_limits,
+                    stripes: directory.stripes,
                     ..Device::default()
                 }),
             }
@@ -319,10 +319,6 @@ impl Machine for RealMachine {
             // io_uring.
             _ => Ok(()),
         }
-    }
-
-    fn open_files_max(&self) -> Option<u64> {
-        getrlimit(Resource::Nofile).maximum.filter(|_| self.hosts.is_none())
     }
 
     fn check(&self, workload: &Workload) -> Result<()> {

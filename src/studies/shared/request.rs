@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::capacity::Goal;
 use super::cost::Shortage;
+use super::disk_probes::Device;
 use super::need::Need;
 use super::plan::Sizes;
 use super::probes::PROBE_BYTES_MIN;
@@ -24,7 +25,7 @@ use crate::studies::survey::setup::Wishes;
 /// The allowed range of `--budget`.
 pub(crate) const BUDGETS: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(7_200);
-/// The default `--max-write`, in bytes per device. A 1 TB SSD is rated for about 2,400 times as
+/// The default `--max-write`, in bytes per disk. A 1 TB SSD is rated for about 2,400 times as
 /// much.
 pub(crate) const WRITE_BYTES_MAX: f64 = 250e9;
 /// The factor by which an advised `--max-write` exceeds the estimated minimum, because the next
@@ -110,12 +111,27 @@ pub(crate) struct SurveyRun {
     pub(crate) error: Option<SurveyError>,
 }
 
-pub(crate) fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
+/// Returns the most bytes that a study may write to `devices`.
+pub(crate) fn write_cap(options: &Options, devices: &[Device]) -> Result<f64, SurveyError> {
+    let disks: u64 = devices.iter().map(|device| device.stripes.max(1)).sum();
     let bytes =
-        options.write_bytes_max.map_or(WRITE_BYTES_MAX * devices as f64, |bytes| bytes as f64);
+        options.write_bytes_max.map_or(WRITE_BYTES_MAX * disks as f64, |bytes| bytes as f64);
     if bytes < FIRST_PROBES_BYTES { Err(SurveyError::ProbeWear(bytes)) } else { Ok(bytes) }
 }
 
 pub(crate) fn progress(left: Duration, what: &str) -> String {
     format!("[{}:{:02} left] {what}", left.as_secs() / 60, left.as_secs() % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_write_cap_grows_with_the_disks() {
+        let devices = [4, 1, 0].map(|stripes| Device { stripes, ..Device::default() });
+        assert_eq!(write_cap(&Options::default(), &devices).unwrap(), 6.0 * WRITE_BYTES_MAX);
+        let options = Options { write_bytes_max: Some(5_000_000_000), ..Options::default() };
+        assert_eq!(write_cap(&options, &devices).unwrap(), 5e9);
+    }
 }

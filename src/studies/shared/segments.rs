@@ -3,19 +3,19 @@
 //! A larger segment makes a roll more expensive, so a run uses the segment size that the user would
 //! have. If disk space is short, retention is cut before the segment size.
 
-use super::settings;
+use super::{cost, settings};
 use super::stored::Record;
 use super::system::System;
 use crate::analysis::results::schema::RunResult;
 use crate::config::setup::brokers::{PROPERTIES_KEY, SEGMENT_PROPERTY, property};
 
 pub(crate) const MIB: u64 = 1 << 20;
-/// A workload's fixed-rate runs may use the free space divided by this number, because the workload
-/// may start on a volume that is already half full.
-pub(crate) const SPACE_DIVISOR: u64 = 3;
 /// The number of segments that a log has in addition to its retained bytes: the oldest, the active
 /// one and the prepared next one.
 pub(crate) const SPARE_SEGMENTS: u64 = 3;
+/// The most segments by which a log can exceed its retention. On a disk that is filling up, appends
+/// wait once this many are overdue for deletion.
+pub(crate) const OVERDUE_SEGMENTS: u64 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LogSizes {
@@ -42,8 +42,8 @@ pub(crate) fn bytes_of(result: &RunResult) -> Option<u64> {
 
 /// Returns the free space that `logs` logs need in order to keep the user's segment size.
 pub(crate) fn free_bytes_needed(record: &Record, logs: u32) -> f64 {
-    let log_bytes = SPARE_SEGMENTS as f64 * wanted_bytes(record) as f64 + MIB as f64;
-    SPACE_DIVISOR as f64 * f64::from(logs) * log_bytes
+    let log_bytes = (SPARE_SEGMENTS + OVERDUE_SEGMENTS) as f64 * (wanted_bytes(record) + MIB) as f64;
+    cost::free_bytes_for(f64::from(logs) * log_bytes)
 }
 
 /// Rounds `bytes` down to a power of two, but not below 1 MiB, the smallest segment size.

@@ -4,18 +4,17 @@ use super::feasible::is_beyond;
 use super::machine::Machine;
 use super::probes::{ALL_REPLICAS, Probes};
 use super::request::{Options, SurveyError};
-use crate::config::workload::Load;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::studies::shared::disk_probes::{Device, Drive};
+use crate::studies::shared::disks;
 use crate::studies::shared::judge::DRIVE_CONGESTED;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::plan::{Host, Plan, Sizes};
 use crate::studies::shared::workloads::BLOCK_BYTES;
-use crate::studies::shared::{disks, settings};
 
 /// Disk probes agree if their speeds are within this factor of the fastest. The disk is probed
 /// until most probes agree. Fitted on a virtual disk.
-pub(crate) const PROBE_AGREEMENT_FACTOR: f64 = 2.0;
+const PROBE_AGREEMENT_FACTOR: f64 = 2.0;
 /// The most probes at the start of a survey. A required load is declared too high for the disk only
 /// after this many.
 const FIRST_PROBES_MAX: usize = 5;
@@ -80,16 +79,11 @@ pub(crate) fn probe(
             }
         }
     }
-    Ok((describe(&facts, free_bytes, &drive, options), drive))
+    Ok((describe(&facts, free_bytes, &drive), drive))
 }
 
 /// Describes the machine for planning. `facts` has one entry for each replica's host.
-pub(crate) fn describe(
-    facts: &[HostFacts],
-    free_bytes: u64,
-    drive: &Drive,
-    options: &Options,
-) -> Host {
+pub(crate) fn describe(facts: &[HostFacts], free_bytes: u64, drive: &Drive) -> Host {
     let replicas: Vec<_> = facts.iter().collect();
     Host {
         cores: pooled(&replicas, |host| host.topology.cores.len() as f64) as u32,
@@ -102,17 +96,7 @@ pub(crate) fn describe(
         memory_bytes: pooled(&replicas, |host| host.memory_bytes as f64) as u64,
         free_bytes,
         disk_bytes_per_s: drive.ceiling_bytes_per_s(),
-        syncs_per_s: drive.syncs_per_s.unwrap_or(f64::INFINITY),
-        round_trip: settings::duration(&options.settings, "zone_rtt").unwrap_or_default(),
     }
-}
-
-/// Returns the bytes that a run must write to a disk, to overflow its cache, before it can count as
-/// steady.
-pub(crate) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
-    let set = settings::size(&options.settings, "device_cache_bytes");
-    let capacity = drive.environment.filesystem.total_bytes.copied().unwrap_or(u64::MAX);
-    set.unwrap_or(Load::device_cache_bytes().default).min(capacity / 3) as f64
 }
 
 /// Returns how much of a resource, such as CPUs or memory, one machine that ran all brokers would
@@ -145,15 +129,12 @@ pub(crate) fn beside_driver(mut plan: Plan, sizes: Sizes, machine: &dyn Machine)
 mod tests {
     use super::*;
     use crate::harness::machine::cpu::examples::{graviton, isolated, laptop, server};
-    use crate::studies::shared::budget::Budget;
     use crate::studies::shared::disk_probes::Sample;
-    use crate::studies::shared::schedule::{Cost, Step};
 
     #[test]
     fn each_kind_of_machine_gets_its_shards_and_driver_threads() {
         let probes = vec![Sample { written_bytes: 0.0, bytes_per_s: 1e9 }];
         let drive = Drive { probes, ..Drive::default() };
-        let budget = Budget::new(Cost { seconds: 180.0, bytes: 250e9 }, &[Step::Throughput]);
         for (name, topology, cpus, expected) in [
             ("2 P + 8 E", laptop(2), 12.0, (1, 1, false)),
             ("4 P + 8 E", laptop(4), 16.0, (1, 1, true)),
@@ -165,8 +146,8 @@ mod tests {
             ("on isolated CPUs", isolated("2-7"), 6.0, (1, 1, true)),
         ] {
             let facts = HostFacts { topology, cpus, memory_bytes: 1 << 37, ..HostFacts::default() };
-            let host = describe(&[facts], 1 << 40, &drive, &Options::default());
-            let plan = Plan::new(&host, &budget, Sizes::default());
+            let host = describe(&[facts], 1 << 40, &drive);
+            let plan = Plan::new(&host, Sizes::default());
             assert_eq!((plan.shards, plan.driver_threads, plan.pin), expected, "{name}");
         }
     }

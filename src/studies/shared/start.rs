@@ -87,10 +87,12 @@ impl<'a> Start<'a> {
         let started_at = time::rfc3339(SystemTime::now());
         let devices = machine.devices()?;
         let count = devices.len();
-        let mut probes = Probes::new(machine, write_cap(&request.options, count)?);
+        let cap_bytes = write_cap(&request.options, &devices)?;
+        let mut probes = Probes::new(machine, cap_bytes);
         let other_work = machine.other_work(request.budget, interrupt);
         let (host, drive) = sizing::probe(&request.options, &mut probes, devices)?;
-        Start::new(request, probes, (host, Drive { other_work, ..drive }), count, started_at)
+        let drive = Drive { other_work, ..drive };
+        Ok(Start::new(request, probes, (host, drive), (count, cap_bytes), started_at))
     }
 
     /// Begins a dry run, which writes nothing. Also returns a sentence on what is assumed in place
@@ -101,8 +103,9 @@ impl<'a> Start<'a> {
         facts: &HostFacts,
         free_bytes: u64,
     ) -> Result<(Start<'a>, String)> {
-        let devices = machine.devices()?.len();
-        let probes = Probes::new(machine, write_cap(&request.options, devices)?);
+        let devices = machine.devices()?;
+        let (cap_bytes, devices) = (write_cap(&request.options, &devices)?, devices.len());
+        let probes = Probes::new(machine, cap_bytes);
         let sharing = (REPLICAS as usize).div_ceil(devices) as f64;
         let earlier = request.earlier.as_ref().and_then(|(_, record)| record.disk_speed());
         let bytes_per_s = earlier.unwrap_or(ASSUMED_BYTES_PER_S / sharing);
@@ -118,17 +121,17 @@ impl<'a> Start<'a> {
             if earlier.is_some() { ", as in the earlier survey" } else { "" },
         );
         let facts = std::slice::from_ref(facts);
-        let host = sizing::describe(facts, free_bytes, &drive, &request.options);
-        Ok((Start::new(request, probes, (host, drive), devices, String::new())?, sentence))
+        let host = sizing::describe(facts, free_bytes, &drive);
+        Ok((Start::new(request, probes, (host, drive), (devices, cap_bytes), String::new()), sentence))
     }
 
     fn new(
         request: &Request,
         probes: Probes<'a>,
         (host, drive): (Host, Drive),
-        devices: usize,
+        (devices, cap_bytes): (usize, f64),
         started_at: String,
-    ) -> Result<Start<'a>> {
+    ) -> Start<'a> {
         let (options, machine) = (&request.options, probes.machine);
         let sizes = request.earlier.as_ref().map_or(options.sizes, |(_, earlier)| Sizes {
             shards: Some(earlier.plan.shards),
@@ -140,7 +143,6 @@ impl<'a> Start<'a> {
         };
         let wanted = with_shards(sizes.shards);
         let has_rings = machine.hosts().is_none()
-            && options.kafka.is_none()
             && options.settings.get("engine").is_none_or(|name| name != "epoll");
         let plan = match sizes.shards {
             None if has_rings && wanted.shards > 1 => {
@@ -169,7 +171,7 @@ impl<'a> Start<'a> {
             let text = format!("{brief}: raise `ulimit -l` or LimitMEMLOCK to use all cores");
             record.note(Warning::new(Severity::SlowCpus, text).with_brief(brief));
         }
-        Ok(Start { probes, host, record, cap_bytes: write_cap(options, devices)? })
+        Start { probes, host, record, cap_bytes }
     }
 
     /// Formats the most that the study writes, which is its write cap. Any smaller number would
@@ -235,4 +237,19 @@ fn within_rings(wanted: Plan, available: usize, with_shards: impl Fn(u8) -> Plan
     let mut fewer = (2..wanted.shards).rev().map(&with_shards);
     let fits = |plan: &Plan| rings(plan) <= available - available / SPARE_RINGS_DIVISOR;
     fewer.find(fits).unwrap_or_else(|| with_shards(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_are_reduced_only_if_their_rings_do_not_fit() {
+        let plan = |shards| Plan { shards, driver_threads: 2, pin: true };
+        let within = |available| within_rings(plan(4), available, plan).shards;
+        assert_eq!(within(usize::MAX), 4);
+        assert_eq!(within(rings(&plan(4))), 4);
+        assert_eq!(within(rings(&plan(2)) * 4 / 3 + 1), 2);
+        assert_eq!(within(0), 1);
+    }
 }

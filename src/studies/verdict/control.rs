@@ -1,15 +1,13 @@
 //! Runs the control after a missed p99: the same writes and syncs without brokers. This separates
 //! the disk's part of the latency from the brokers'.
 
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use super::steps::Steps;
+use super::runner::Runner;
 use crate::harness::machine::bare::writer::BareLoad;
-use crate::studies::shared::cost;
+use crate::studies::shared::cost::{self, Cost};
 use crate::studies::shared::request::SurveyError;
 use crate::studies::shared::rolls;
-use crate::studies::shared::schedule::Cost;
 use crate::studies::shared::stored::ControlWrites;
 use crate::studies::shared::workloads::{Part, mode_named};
 
@@ -28,43 +26,39 @@ const WARMUP: Duration = Duration::from_secs(1);
 /// with more the control would measure the scheduler.
 const LOGS_MAX: u32 = 64;
 
-impl Steps<'_> {
+impl Runner<'_> {
     /// Runs the same writes and syncs without brokers for the first durability mode whose missed
-    /// p99 calls for that, if it fits what is `left`.
-    pub(super) fn run_control(
-        &mut self,
-        left: Cost,
-        stop: &AtomicBool,
-        announce: &dyn Fn(&str),
-    ) -> Result<(), SurveyError> {
+    /// p99 calls for that, if the time and the bytes allow for it.
+    pub(super) fn run_control(&mut self, is_announced: bool) -> Result<(), SurveyError> {
+        let (left, machine) = (self.left(), self.machine());
         let Some(load) = self.control_load(left) else { return Ok(()) };
-        announce("the same writes and syncs without brokers");
-        self.sessions.stop_clusters();
+        if is_announced {
+            self.announce("the same writes and syncs without brokers");
+        }
         // Cool down for at most the part of the remaining time that the control cannot use.
         let spare = Duration::from_secs_f64((1.0 - LEFT_FRACTION) * left.seconds);
-        self.machine.cool_down(spare.min(load.duration), stop);
-        let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
-        self.other_bytes += cost::bare_bytes_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
-        self.planner.record.control_writes =
+        machine.cool_down(spare.min(load.duration), self.interrupt);
+        let slice = machine.write_bare(&load, self.start.record.plan.pin)?;
+        self.start.record.control_writes =
             Some(ControlWrites { slice, seconds: load.duration.as_secs_f64() });
-        self.count_writes();
+        self.count_writes(cost::bare_bytes_per_s(&load) * (WARMUP + load.duration).as_secs_f64());
         Ok(())
     }
 
-    fn control_load(&mut self, left: Cost) -> Option<BareLoad> {
-        let verdict = self.judge()?;
+    fn control_load(&self, left: Cost) -> Option<BareLoad> {
+        let (verdict, survey) = (self.judge(), self.so_far().survey);
         let failed = verdict.modes.iter().find(|mode| mode.asks_for_control())?;
         let mode = mode_named(&failed.durability).filter(|mode| mode.is_synced())?;
         let has_journal =
-            self.so_far().survey.cells(Part::Need).iter().any(|cell| {
+            survey.cells(Part::Need).iter().any(|cell| {
                 cell.factors.durability == failed.durability && rolls::has_journal(cell)
             });
-        let record = &self.planner.record;
+        let record = &self.start.record;
         let logs = if has_journal { record.plan.shards.into() } else { record.partitions() };
-        if !record.profile().has_own_brokers || self.machine.hosts().is_some() || logs > LOGS_MAX {
+        if !record.profile().has_own_brokers || self.machine().hosts().is_some() || logs > LOGS_MAX {
             return None;
         }
-        let ratio = self.so_far().survey.cells(Part::Need).first()?.compression_ratio();
+        let ratio = survey.cells(Part::Need).first()?.compression_ratio();
         let load = BareLoad {
             mode,
             shards: logs,
@@ -74,8 +68,8 @@ impl Steps<'_> {
             warmup: WARMUP,
             duration: Duration::ZERO,
         };
-        let bytes = left.bytes.min(self.machine.free_bytes() as f64)
-            / self.planner.record.drive.amplification();
+        let bytes = left.bytes.min(self.machine().free_bytes() as f64)
+            / self.start.record.drive.amplification();
         let allowed_s = LEFT_FRACTION * left.seconds.min(bytes / cost::bare_bytes_per_s(&load))
             - WARMUP.as_secs_f64();
         let seconds =

@@ -22,7 +22,7 @@ use crate::harness::machine::probes::sequential;
 use crate::harness::machine::samplers::demand::Demand;
 use crate::harness::machine::samplers::interference::{Observation, RunProcesses};
 use crate::harness::machine::samplers::monitor::{Monitor, Request};
-use crate::harness::machine::{cpu_time, direct_io, drop_cached, flushers, other_work, write_back};
+use crate::harness::machine::{cpu_time, direct_io, drop_cached, other_work, write_back};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
@@ -72,15 +72,9 @@ pub(crate) enum HostRequest {
     Observe(Option<RunProcesses>),
     /// Ends the observation that `Observe` started, and responds with its result.
     Observed,
-    /// Starts [`flushers`], the threads that periodically write back the brokers' dirty pages.
-    Flush {
-        prefix: String,
-    },
-    /// Stops the periodic write-back that `Flush` started, and writes back the remaining dirty
-    /// pages.
+    /// Writes back the remaining dirty pages.
     WriteBack,
-    /// Stops the periodic write-back that `Flush` started, and starts a [`LogSync`] of the brokers'
-    /// folders.
+    /// Starts a [`LogSync`] of the brokers' folders.
     SyncLogs {
         prefix: String,
     },
@@ -136,7 +130,6 @@ pub(super) struct Agent {
     folders: Vec<PathBuf>,
     devices: Monitor,
     listeners: Periodic,
-    flushers: Periodic,
     log_sync: Option<LogSync>,
     observation: Option<Observation>,
 }
@@ -147,7 +140,6 @@ impl Agent {
             devices: Monitor::new(folders.clone()),
             folders,
             listeners: Periodic::default(),
-            flushers: Periodic::default(),
             log_sync: None,
             observation: None,
         }
@@ -191,17 +183,11 @@ impl Agent {
                 Value::Null
             }
             HostRequest::Observed => json!(self.observation.take().map(Observation::finish)),
-            HostRequest::Flush { prefix } => {
-                self.flushers = flushers::start(self.entries(&format!("{prefix}broker-")))?;
-                Value::Null
-            }
             HostRequest::WriteBack => {
-                self.flushers = Periodic::default();
                 self.folders.iter().try_for_each(|folder| write_back(folder))?;
                 Value::Null
             }
             HostRequest::SyncLogs { prefix } => {
-                self.flushers = Periodic::default();
                 let mut folders = self.entries(&format!("{prefix}broker-"));
                 folders.retain(|folder| folder.is_dir());
                 self.log_sync = Some(LogSync::start(folders)?);

@@ -112,6 +112,11 @@ impl Sensors {
         volumes.map(|volume| (volume, self.pool.redundancy)).collect()
     }
 
+    /// Returns the number of disks over which the writes are spread. Mirrors and parity do not count.
+    pub(in crate::harness::machine) fn stripes(&self) -> u64 {
+        Sysfs::mounted().pool_stripes(&self.pool)
+    }
+
     /// Returns the names that the physical disks have in `/dev`.
     pub(in crate::harness::machine) fn disk_names(&self) -> Vec<String> {
         self.disks.iter().map(|disk| file_name(disk)).collect()

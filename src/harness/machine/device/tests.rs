@@ -119,3 +119,27 @@ fn writes_are_counted_below_the_neighbours_volumes_but_above_a_mirror() {
         assert!(sysfs.layers(&top).contains(&sysfs.by_name("md0").unwrap()));
     }
 }
+
+#[test]
+fn stripes_spread_the_writes_but_mirrors_and_concatenations_do_not() {
+    for (facts, expected) in [
+        (&["md/level = raid0"][..], 4),
+        (&["md/level = raid10"], 2),
+        (&["md/level = raid5"], 3),
+        (&["md/level = raid1"], 1),
+        (&["md/level = linear"], 1),
+        (&["dm/uuid = LVM-a"], 1),
+        (&["dm/uuid = LVM-a", "queue/minimum_io_size = 4096", "queue/optimal_io_size = 16384"], 4),
+    ] {
+        let mut listing: String =
+            facts.iter().map(|fact| format!("class/block/volume/{fact}\n")).collect();
+        for disk in ["sda", "sdb", "sdc", "sdd"] {
+            listing += &format!("class/block/{disk}/size = 8\n");
+            listing += &format!("class/block/volume/slaves/{disk} = member\n");
+        }
+        let tree = sysfs_tree(&listing);
+        let sysfs = Sysfs(tree.path());
+        let pool = sysfs.pool(&sysfs.by_name("volume").unwrap());
+        assert_eq!(sysfs.pool_stripes(&pool), expected, "{facts:?}");
+    }
+}

@@ -97,13 +97,19 @@ impl<'a> Run<'a> {
             }
             (system, _) => self.stop_cluster(RunningCluster { system, ..standing }),
         }
-        let is_kept = !self.abandons_logs(block.durability);
+        let is_deleted = self.slices.as_ref().is_some_and(|slices| slices.method.deletes_clusters);
+        let is_kept = !self.abandons_logs(block.durability) && !is_deleted;
         if let Some(hosts) = plan.hosts {
             let prefix = prefix(&folder);
             hosts.each::<()>(&match outcome {
                 Ok(()) if is_kept => HostRequest::DropCached { prefix },
                 _ => HostRequest::Remove { prefix },
             });
+        }
+        if outcome.is_ok() && is_deleted {
+            // If a deletion fails, the next load reports the lack of space.
+            on_each_device(&plan, &folder).iter().for_each(|folder| _ = remove_tree(folder));
+            aftermath::note(self.settings.workload.planned_bytes());
         }
         if outcome.is_ok() && is_kept {
             let folders = on_each_device(&plan, &folder);

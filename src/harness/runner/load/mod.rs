@@ -294,7 +294,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             stalls: None,
             consumed_intervals: Vec::new(),
         });
-        let (interference, flushers) = (self.run.watch_hosts(spec.load)?, self.start_flushers()?);
+        let interference = self.run.watch_hosts(spec.load)?;
         let client_watch = self.watch_as_client(&spec)?;
         let is_paced_run = self.method().cutoff.is_some() && !self.run.measurements.samples_threads;
         let around = is_paced_run.then(|| AroundLoad::begin(self.system.seen()));
@@ -302,7 +302,6 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         if let Some(around) = around {
             around.end(self.system.seen(), &mut self.cpu);
         }
-        drop(flushers);
         let (mut logs, written_back) = self.finish_write_back(planned)?;
         drop(samplers);
         let contamination = interference.finish();

@@ -1,5 +1,5 @@
 //! The measurement methods of a session, and the steps that they add to a cell: warming up topics,
-//! monitoring hosts, continuous write-back and ending a load early.
+//! monitoring hosts and ending a load early.
 //!
 //! A *slice* is one short repeat of a cell. A session either measures many interleaved slices, or
 //! one long, unbroken run.
@@ -16,9 +16,6 @@ use crate::analysis::results::measured::Measured;
 use crate::config::cells::{Block, Cell};
 use crate::config::workload::{Arrival, Pacing};
 use crate::harness::deployment::System;
-use crate::harness::deployment::hosts::prefix;
-use crate::harness::deployment::monitor::agent::HostRequest;
-use crate::harness::machine::flushers;
 use crate::harness::machine::samplers::interference::WriteMeter;
 use crate::harness::runner::deploy::cluster::RunningCluster;
 use crate::harness::runner::deploy::deployment::Deployment;
@@ -32,8 +29,7 @@ use crate::load::driver::load::LoadMode;
 use crate::load::driver::mark;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
-use crate::load::driver::{Phase, Progress, TICK};
-use crate::runtime::measure::threads::Periodic;
+use crate::load::driver::{Phase, Progress};
 
 /// The minimum time for which a new topic is loaded before it is measured.
 const WARM_UP: Duration = Duration::from_millis(50);
@@ -44,9 +40,6 @@ const WARM_UP_RECORDS: f64 = 2.0;
 /// abandoned. If 5 % of the load's duration or `Cutoff::stall_max` is longer, the longest of the
 /// three applies.
 const BACKLOG_MAX: Duration = Duration::from_secs(8);
-/// How long the backlog may drain after a run with continuous write-back. This is short because
-/// such a run is deliberately overloaded, and only its throughput matters.
-pub(crate) const WRITTEN_BACK_DRAIN: Duration = Duration::from_millis(500);
 
 /// The options that determine how a session measures its cells.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,7 +50,7 @@ pub(crate) struct Method {
     /// first measurement. This cannot be combined with faults, because the audit expects a log to
     /// hold only one repeat's records.
     pub(crate) warms_topics: bool,
-    /// The limits on backlog and records at which a load is abandoned. They are set if each cell is
+    /// The limit on the backlog at which a load is abandoned. It is set if each cell is
     /// measured in one long run instead of many short repeats.
     pub(crate) cutoff: Option<Cutoff>,
     /// The detector that ends a long run as soon as it has clearly failed, if that is wanted.
@@ -69,9 +62,9 @@ pub(crate) struct Method {
     pub(crate) keeps_partial: bool,
     /// Whether to record how busy the busiest thread of each process is.
     pub(crate) samples_threads: bool,
-    /// Whether the brokers' files are written back continuously, as the kernel would do under a
-    /// sustained load.
-    pub(crate) writes_back: bool,
+    /// Whether a cluster's data is deleted as soon as it has stopped, because the next cluster needs
+    /// the space.
+    pub(crate) deletes_clusters: bool,
     /// The latency above which a record counts as late, and is attributed to its partition's
     /// leader. If this is set, the harness also polls the cluster's leaders, ISRs and
     /// responsiveness as a client.
@@ -112,12 +105,9 @@ impl Method {
     }
 }
 
-/// The limits that end a long run which has fallen too far behind its schedule, or has sent too
-/// many records.
+/// The limit that ends a long run which has fallen too far behind its schedule.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cutoff {
-    /// The most records that a cell may send, including its warm-up.
-    pub(crate) records_max: f64,
     /// The longest expected stall in the page-cache mode. A backlog of up to this much time does
     /// not end a run in that mode.
     pub(crate) stall_max: Duration,
@@ -129,7 +119,7 @@ impl Cutoff {
     pub(crate) fn under(self, mode: DurabilityMode) -> Cutoff {
         match mode {
             DurabilityMode::PageCache => self,
-            _ => Cutoff { stall_max: Duration::ZERO, ..self },
+            _ => Cutoff { stall_max: Duration::ZERO },
         }
     }
 
@@ -148,12 +138,7 @@ impl Cutoff {
             }
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => false,
         };
-        // `records_sent` excludes the warm-up, so extrapolate it to the whole elapsed time at the
-        // measured period's rate. The load cannot be stopped again before the next tick, so count
-        // the records until then too.
-        let until_next_tick = (now.elapsed + TICK).div_duration_f64(measured.max(spec.warmup));
-        let sent = now.records_sent as f64 * until_next_tick;
-        now.phase == Phase::Measuring && (is_behind || sent > self.records_max)
+        now.phase == Phase::Measuring && is_behind
     }
 }
 
@@ -257,9 +242,6 @@ impl BlockRun<'_, '_> {
             // load does not leave records unanswered.
             spec.drain_timeout = spec.drain_timeout.max(cutoff.stall_max);
         }
-        if self.method().writes_back && cell.pacing.rate_per_s().is_some() {
-            spec.drain_timeout = WRITTEN_BACK_DRAIN;
-        }
         Ok(self.fit(spec, cell.durability))
     }
 
@@ -313,20 +295,5 @@ impl BlockRun<'_, '_> {
             }
         }
         Ok(())
-    }
-
-    /// Starts continuous write-back of the brokers' files, if `Method::writes_back` is set. On
-    /// remote hosts it runs until the logs are synced.
-    pub(crate) fn start_flushers(&self) -> Result<Option<Periodic>, RunError> {
-        let Some(cluster) = self.system.seen().filter(|_| self.method().writes_back) else {
-            return Ok(None);
-        };
-        if let Some(hosts) = self.run.deployment.hosts() {
-            let request = HostRequest::Flush { prefix: prefix(cluster.folder()) };
-            hosts.all("write the brokers' files back", &request)?;
-            return Ok(Some(Periodic::default()));
-        }
-        let folders = cluster.brokers().iter().map(|broker| cluster.data_dir(broker.id));
-        flushers::start(folders).map(Some).map_err(RunError::Thread)
     }
 }

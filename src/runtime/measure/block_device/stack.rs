@@ -111,6 +111,27 @@ impl Sysfs<'_> {
         pool.devices.iter().flat_map(|whole| self.disks(whole)).collect()
     }
 
+    /// Returns the number of disks over which `pool` spreads its writes. Mirrors and parity do not
+    /// count, and neither do disks that are only filled one after the other.
+    pub(crate) fn pool_stripes(self, pool: &Pool) -> u64 {
+        let stripes: u64 = pool.devices.iter().map(|whole| self.stripes(whole)).sum();
+        pool.redundancy.without_copies(stripes).min(self.pool_disks(pool).len() as u64).max(1)
+    }
+
+    fn stripes(self, whole: &Path) -> u64 {
+        let below = self.below(whole);
+        let count = below.len() as u64;
+        let own = match read(whole.join("md/level")).as_deref() {
+            Some("raid0") => count,
+            Some("raid10") => count / 2,
+            Some("raid4" | "raid5") => count.saturating_sub(1),
+            Some("raid6") => count.saturating_sub(2),
+            None if is_striped(whole) => count,
+            _ => 1,
+        };
+        own.max(1) * below.iter().map(|member| self.stripes(member)).min().unwrap_or(1)
+    }
+
     fn disks(self, whole: &Path) -> Vec<PathBuf> {
         let is_multipath = read(whole.join("dm/uuid")).is_some_and(|id| id.starts_with("mpath-"));
         let below = self.below(whole);
@@ -211,10 +232,15 @@ fn passes_writes_on(whole: &Path) -> bool {
         // These two UUID prefixes mark dm-integrity, whose journal adds writes.
         return !uuid.starts_with("CRYPT-INTEGRITY") && !uuid.starts_with("CRYPT-SUBDEV");
     }
+    is_striped(whole)
+        || uuid.starts_with("LVM-") && !members.iter().any(|name| name.starts_with("dm-"))
+}
+
+/// Returns whether one stripe of the mapped device `whole` has a chunk on each of its members.
+fn is_striped(whole: &Path) -> bool {
     let [chunk, stripe] = ["queue/minimum_io_size", "queue/optimal_io_size"]
         .map(|file| read(whole.join(file)).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0));
-    let is_striped = stripe > 0 && stripe == chunk * members.len() as u64;
-    is_striped || uuid.starts_with("LVM-") && !members.iter().any(|name| name.starts_with("dm-"))
+    stripe > 0 && stripe == chunk * members(whole).len() as u64
 }
 
 /// The device that contains `node`, and the partition's name if `node` is one.

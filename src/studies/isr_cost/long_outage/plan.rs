@@ -23,8 +23,9 @@ use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::segments::{MIB, rounded_down};
 use crate::studies::shared::settings;
 use crate::studies::shared::system::System;
-use crate::studies::shared::workloads::BATCH_BYTES;
 
+/// The batch size of the load, in bytes.
+const BATCH_BYTES: u64 = 512 << 10;
 /// The allowed lengths of the outage. The shortest outlasts the latest detection under Kafka's
 /// session timeout by [`BELOW_MIN_ISR_MIN`].
 pub(crate) const LENGTHS: RangeInclusive<Duration> =

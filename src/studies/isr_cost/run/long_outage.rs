@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::schedule::OVERRUN_MAX;
 use super::{Job, lowering};
 use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
@@ -19,21 +20,18 @@ use crate::studies::isr_cost::long_outage::plan::{
     Gate, LongChoices, LongPlan, SEGMENT_BYTES_MIN, Threads,
 };
 use crate::studies::isr_cost::long_outage::stored::LongOutage;
-use crate::studies::shared::budget::Budget;
-use crate::studies::shared::budget::{DELETION_COOL_DOWN, OVERRUN_MAX};
+use crate::studies::shared::budget::DELETION_COOL_DOWN;
+use crate::studies::shared::cost::{self, Cost};
 use crate::studies::shared::disk_probes::{Drive, Sample};
 use crate::studies::shared::machine::{Machine, Result};
-use crate::studies::shared::memory;
 use crate::studies::shared::need::RECORDS_PER_S_MIN;
 use crate::studies::shared::plan::{Host, Plan, REPLICAS, Sizes};
 use crate::studies::shared::questions::mode_label;
 use crate::studies::shared::request::{Request, SurveyError, progress};
-use crate::studies::shared::schedule::{Cost, Step};
+use crate::studies::shared::sizing;
+use crate::studies::shared::start::ASSUMED_BYTES_PER_S;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System;
-use crate::studies::shared::workloads::Part;
-use crate::studies::shared::{cost, sizing};
-use crate::studies::survey::preview;
 
 /// The seconds that one run needs to start and stop its cluster, and to delete its logs.
 const OVERHEAD_S: f64 = 4.0;
@@ -78,9 +76,9 @@ impl LongWork {
         incident: Incident,
         machine: &dyn Machine,
     ) -> std::result::Result<LongWork, String> {
-        let host = host(request, machine);
+        let host = host(machine);
         let plan =
-            LongPlan::new(incident, &job.choices, job.long, threads(request, machine, &host))?;
+            LongPlan::new(incident, &job.choices, job.long, threads(machine, &host))?;
         let described = |error: SurveyError| with_sources(&error);
         let devices = machine.devices().map_err(described)?.len() as u32;
         let replicas = plan.replication_factor;
@@ -96,7 +94,7 @@ impl LongWork {
         }
         machine.check(&buffered).map_err(described)?;
         let scale = f64::from(replicas) / f64::from(REPLICAS);
-        let needed_bytes = scale * memory::needed_bytes(Part::Need, 1, &workload) as f64;
+        let needed_bytes = scale * cost::memory_bytes(&workload) as f64;
         if needed_bytes > host.memory_bytes as f64 {
             return Err(format!(
                 "it needs {} GB of memory, but the brokers have {} GB",
@@ -298,16 +296,15 @@ impl LongWork {
 }
 
 /// Describes `machine` without probing its disks, on whose speed no size of the long outage depends.
-fn host(request: &Request, machine: &dyn Machine) -> Host {
-    let probes = vec![Sample { written_bytes: 0.0, bytes_per_s: preview::ASSUMED_BYTES_PER_S }];
+fn host(machine: &dyn Machine) -> Host {
+    let probes = vec![Sample { written_bytes: 0.0, bytes_per_s: ASSUMED_BYTES_PER_S }];
     let drive = Drive { probes, ..Drive::default() };
-    sizing::describe(&machine.facts(), machine.free_bytes(), &drive, &request.options)
+    sizing::describe(&machine.facts(), machine.free_bytes(), &drive)
 }
 
 /// Returns the threads that a survey of `host` would use.
-fn threads(request: &Request, machine: &dyn Machine, host: &Host) -> Threads {
-    let total = Cost { seconds: request.budget.as_secs_f64(), bytes: f64::INFINITY };
-    let plan = Plan::new(host, &Budget::new(total, &[Step::Throughput]), Sizes::default());
+fn threads(machine: &dyn Machine, host: &Host) -> Threads {
+    let plan = Plan::new(host, Sizes::default());
     let plan = sizing::beside_driver(plan, Sizes::default(), machine);
     Threads { shards: plan.shards, producers: plan.driver_threads, are_pinned: plan.pin }
 }

@@ -33,8 +33,8 @@ use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::probes::{ALL_REPLICAS, Probes};
 use crate::studies::shared::real::RealMachine;
 use crate::studies::shared::request::{Request, SurveyError, write_cap};
-use crate::studies::shared::schedule::Cost;
-use crate::studies::survey::preview;
+use crate::studies::shared::cost::Cost;
+use crate::studies::shared::preview;
 
 /// One of the two measurements of `isr-cost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -111,7 +111,7 @@ fn planned_disks(request: &Request, division: &Division) -> Vec<String> {
 /// anything is written.
 fn checked_division(request: &Request, job: &Job) -> Result<Division> {
     let machine = &preview::writable_machine(request)?;
-    let cap_bytes = write_cap(&request.options, machine.devices()?.len())?;
+    let cap_bytes = write_cap(&request.options, &machine.devices()?)?;
     let room = Room { cap_bytes, free_bytes: machine.free_bytes_without_leftovers() };
     let division = divide(request, job, SyncTimes::default(), room, machine)?;
     // Skip the direct modes, because only a trial write can check `O_DIRECT`.
@@ -172,7 +172,7 @@ fn run_on(
     if let Some((mode, why)) = direct.zip(machine.no_direct()) {
         return Err(SurveyError::NoDirect(mode.name().to_owned(), why.to_owned()));
     }
-    let cap_bytes = write_cap(&request.options, machine.devices()?.len())?;
+    let cap_bytes = write_cap(&request.options, &machine.devices()?)?;
     let other_work = machine.other_work(request.budget, interrupt);
     let mut probes = Probes::new(machine, cap_bytes);
     let syncs = match job.only {

@@ -12,15 +12,16 @@ use crate::config::workload::Workload;
 use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
-use crate::studies::shared::cost;
-use crate::studies::shared::footprint::Footprint;
+use crate::studies::shared::cost::{self, Cost, Footprint};
 use crate::studies::shared::machine::Result;
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::questions::mode_label;
 use crate::studies::shared::request::{Request, SurveyError};
-use crate::studies::shared::schedule::Cost;
 use crate::studies::shared::summary::number;
 
+/// The multiple of its time up to which a round may run on before it is cut short. The value is a
+/// convention.
+pub(super) const OVERRUN_MAX: f64 = 1.1;
 /// The modes that are measured unless the user names some. The second is dropped if it does not fit
 /// the budget.
 const DEFAULT_MODES: [DurabilityMode; 2] = [DurabilityMode::PageCache, DurabilityMode::Fsync];

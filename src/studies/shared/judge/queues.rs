@@ -12,7 +12,7 @@ use crate::kafka::types::DurabilityMode::PageCache;
 use crate::runtime::measure::storage_facts::dirty_s_max;
 use crate::studies::drive::harm::Sign;
 use crate::studies::shared::disk_probes::PROBE_ERROR;
-use crate::studies::shared::footprint;
+use crate::studies::shared::cost;
 use crate::studies::shared::need::{Need, asked_mode};
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::rolls::{has_journal, is_zero_filled, stored_record_bytes};
@@ -248,7 +248,7 @@ impl Run<'_> {
     /// Returns how many times each byte is written. Padding is not counted, because it shrinks
     /// under load as more batches are committed together.
     pub(super) fn writes_per_byte(&self) -> f64 {
-        footprint::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
+        cost::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
     }
 
     /// Returns the bytes per second that each replica needs its disk to write.

@@ -6,7 +6,7 @@ use super::{FAR_BEYOND, SATURATED};
 use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
-use crate::studies::shared::footprint::writes_per_byte;
+use crate::studies::shared::cost::writes_per_byte;
 use crate::studies::shared::rolls::{has_journal, is_zero_filled};
 use crate::studies::shared::slices::{OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED};
 use crate::studies::shared::stored::Record;

@@ -235,7 +235,7 @@ pub(crate) fn change(record: &Record, need: &Need, change: &Change) -> String {
             "lower the load: this one is too close to its limit for any budget to decide".into(),
         ),
         Change::Space => {
-            let logs = REPLICAS * record.partitions() * need.runs() as u32;
+            let logs = REPLICAS * record.partitions();
             let gigabytes = (segments::free_bytes_needed(record, logs) / 1e9).ceil();
             format!("a volume with {gigabytes} GB free, for segments of full size")
         }

@@ -33,6 +33,8 @@ pub(crate) struct Directory {
     pub(crate) device: Option<String>,
     /// The kernel's names for the physical disks below that device.
     pub(crate) drives: Vec<String>,
+    /// The number of those disks over which the writes are spread, or 0 if there is no device.
+    pub(crate) stripes: u64,
     pub(crate) write_limits: WriteLimits,
     pub(crate) capacity_bytes: Option<u64>,
     pub(crate) drops_flushes: bool,
@@ -56,6 +58,7 @@ impl Directory {
             total_bytes: status.map_or(0, |status| status.total_bytes),
             device: sensors.as_ref().map(Sensors::name),
             drives: sensors.as_ref().map(Sensors::disk_names).unwrap_or_default(),
+            stripes: sensors.as_ref().map_or(0, Sensors::stripes),
             write_limits: WriteLimits::below(folder),
             ..Directory::default()
         }

@@ -9,6 +9,7 @@ use super::{Fact, Grade, Limit, MEASURED, Recurs, cluster, cpus, drive, fact};
 use crate::analysis::results::stalls::Cause;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::studies::drive::connections::ConnectionLimit;
+use crate::studies::shared::need::Need;
 use crate::studies::shared::judge::evidence::FewConsumers;
 use crate::studies::shared::judge::lateness::ReadWait;
 use crate::studies::shared::judge::shortfall::{Place, Shortfall};
@@ -363,7 +364,10 @@ fn of_all_shares(run: &Shortfall<'_>, count: u32) -> u32 {
 /// producer has no work.
 fn threads_flag(run: &Shortfall<'_>) -> String {
     let record = run.record;
-    match record.need.as_ref().and_then(|need| producers::count(record, need)) {
+    // On ackmark's own brokers, the chosen number of producers follows the threads.
+    let follows = |need: &Need| record.profile().has_own_brokers && need.setup.producers.count.is_none();
+    let need = record.need.as_ref().filter(|need| !follows(need));
+    match need.map(|need| producers::count(record, need)) {
         None => "--driver-threads".into(),
         Some(count) if count > record.plan.driver_threads.into() => {
             format!("--driver-threads with --producers {}", of_all_shares(run, count))

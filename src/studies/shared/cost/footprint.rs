@@ -1,11 +1,11 @@
 //! Estimates the bytes that one replica writes to disk for a load. Planning, the announcement
 //! before a run and the write cap all use this estimate.
 
-use super::workloads::BLOCK_BYTES;
 use crate::config::cells::Cell;
 use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
 use crate::kafka::types::{DurabilityMode, LogLayout, Preparation};
+use crate::studies::shared::workloads::BLOCK_BYTES;
 
 /// The number of segments per log that are filled with zeros ahead of use under
 /// `segment_preparation = zero-fill`: the active one and the next.

@@ -1,22 +1,52 @@
-//! Estimates the time and the bytes that one repeat of a workload takes, and counts the bytes
-//! afterwards.
+//! Estimates the time, the bytes, the disk space and the memory that a workload takes, and counts
+//! the bytes afterwards. Every study plans with these estimates.
 
+mod footprint;
+mod room;
+
+pub(crate) use self::footprint::{Footprint, batch_bytes, writes_per_byte};
+pub(crate) use self::room::{
+    Shortage, check_memory, check_space, free_bytes_for, log_room_bytes, memory_bytes,
+    occupied_bytes, pool_bytes,
+};
 use crate::analysis::results::measured::Measured;
 use crate::config::cells::Cell;
-use crate::config::setup::brokers::SEGMENT_PROPERTY;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::runner::session::Method;
 use crate::studies::shared::budget::RUN_OVERHEAD_S;
-use crate::studies::shared::footprint::{Footprint, batch_bytes};
 use crate::studies::shared::plan::REPLICAS;
-use crate::studies::shared::schedule::Cost;
 
 /// The seconds that each cell (one combination of a workload's matrix values) needs to create its
 /// topic, drain it and collect its results, and the seconds to start a cluster. Both are fitted on
 /// a virtual disk.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
+
+/// An amount of time and of bytes written, such as the cost of one repeat or of all repeats so far.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Cost {
+    pub(crate) seconds: f64,
+    pub(crate) bytes: f64,
+}
+
+impl Cost {
+    pub(crate) fn plus(self, other: Cost) -> Cost {
+        Cost { seconds: self.seconds + other.seconds, bytes: self.bytes + other.bytes }
+    }
+
+    pub(crate) fn less(self, other: Cost) -> Cost {
+        self.plus(other.times(-1.0))
+    }
+
+    pub(crate) fn times(self, factor: f64) -> Cost {
+        Cost { seconds: factor * self.seconds, bytes: factor * self.bytes }
+    }
+
+    pub(crate) fn fits(self, room: Cost) -> bool {
+        self.seconds <= room.seconds && self.bytes <= room.bytes
+    }
+}
 
 pub(crate) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
@@ -49,12 +79,6 @@ pub(crate) fn guess(workload: &Workload, method: Method, peak_bytes_per_s: f64) 
     cells.iter().map(|cell| of_cell(workload, cell, peak_bytes_per_s)).fold(start, Cost::plus)
 }
 
-/// Returns the number of records that make all replicas together write `bytes`, assuming full
-/// batches.
-pub(crate) fn records_within(bytes: f64, record_bytes: u32) -> f64 {
-    bytes / f64::from(REPLICAS) / batch_bytes(1.0, record_bytes.into(), 0.0)
-}
-
 /// Returns the bytes per second that `load`, which writes to the disks without brokers, writes for
 /// all replicas together.
 pub(crate) fn bare_bytes_per_s(load: &BareLoad) -> f64 {
@@ -72,18 +96,6 @@ pub(crate) fn bare_bytes_per_s(load: &BareLoad) -> f64 {
 pub(crate) fn fixed_bytes(workload: &Workload) -> f64 {
     let each = workload.cells().into_iter().map(|cell| Footprint::of(workload, &cell).fixed_bytes);
     f64::from(REPLICAS) * each.sum::<f64>()
-}
-
-/// Returns the most bytes that the logs of one repeat keep on the disks.
-pub(crate) fn retained_bytes(workload: &Workload) -> f64 {
-    let logs: u32 = workload.cells().iter().map(|cell| REPLICAS * cell.partitions).sum();
-    let of_kafka =
-        workload.cluster.kafka_properties.iter().find(|(name, _)| name == SEGMENT_PROPERTY);
-    let segment_bytes = of_kafka
-        .and_then(|(_, bytes)| bytes.parse().ok())
-        .unwrap_or(workload.cluster.segment_bytes);
-    let per_log = |limit| (limit + 2 * segment_bytes) as f64;
-    f64::from(logs) * workload.cluster.retention_bytes.map_or(f64::INFINITY, per_log)
 }
 
 /// Returns the bytes that all replicas wrote in one repeat, including its warm-up.
