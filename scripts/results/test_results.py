@@ -190,7 +190,7 @@ class Results(unittest.TestCase):
         self.assertIn("<!-- null -->", page)
 
     def test_the_pictures_chart_is_found_on_a_surveys_page(self) -> None:
-        survey = ROOT / "fixtures/releases/f01d27b8/surveys/survey/stored"
+        survey = ROOT / "fixtures/releases/be93aa37/verdicts/survey/stored"
         page = self.folder / "page.html"
         subprocess.check_output([program(), "report", survey, f"--html={page}"])
         self.assertRegex(measure.chart_page(page.read_text()), r'<section>\s*<h2 id="chart">')

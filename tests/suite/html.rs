@@ -188,7 +188,7 @@ fn the_charts_of_every_report_need_no_style_sheet() {
         &["report", &survey],
         &["report", &verdict],
         &["report", &capacity],
-        &["compare", &survey, "fixtures/releases/656da782/surveys/survey/stored"],
+        &["compare", &capacity, "fixtures/releases/656da782/capacities/survey/stored"],
         &["trend", &survey, "--history", history, "--commit", "first", "--allow", "debug-build"],
     ];
     for arguments in commands {

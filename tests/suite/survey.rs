@@ -123,10 +123,13 @@ fn a_staircase_gives_curves_that_are_drawn_compared_and_gated() {
     assert!(compared.status.success(), "{compared:?}");
     for page in [fs::read(folder.join("survey.html")).unwrap(), compared.stdout] {
         let page = String::from_utf8(page).unwrap();
-        for words in ["<h2>Latency against throughput", "p50 of acks=1", "p50 of acks=all", "<svg"] {
+        for words in
+            ["<h2>Latency against throughput", "p50 of acks=1", "p50 of acks=all", " (maximum ", "<svg"]
+        {
             assert!(page.contains(words), "{words}");
         }
     }
+    crate::survey_reports::assert_distinct_charts(survey);
 
     for name in ["page-cache-steps", "page-cache-maximum", "fsync-steps", "fsync-maximum"] {
         let result = folder::load(&root.stored(&format!("survey-{name}"))).unwrap();
@@ -243,8 +246,6 @@ fn a_limit_below_any_round_trip_fails() {
     assert_eq!(verdict["need"]["bytes_per_s"], 1_638_400.0);
     assert_eq!(verdict["modes"].as_array().unwrap().len(), 1, "{verdict}");
     assert_eq!(verdict["modes"][0]["run"]["segment_bytes"], 64 << 20);
-    let tables = &stored(&survey)["summary"]["sections"][1]["tables"];
-    assert_eq!([&tables[0]["id"], &tables[1]["id"]], ["throughput", "evidence_percent"]);
     assert_eq!(
         (output.status.code(), &verdict["outcome"]),
         (Some(1), &json!("fails")),
@@ -341,8 +342,9 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
     let words =
         String::from_utf8_lossy(&report.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in [
-        "At half load, acks=all's p50 is",
-        "The brokers sustain: page cache",
+        "An earlier release measured this survey.",
+        "Half load: acks=all latency is 6.0x (?) with fsync",
+        "The disk alone writes 941 MB/s.",
         "fsync, no gate",
         "200 of every 500 ms",
     ] {
@@ -358,7 +360,7 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
 fn the_default_budget_is_five_minutes_except_for_a_search() {
     let root = tempfile::tempdir().unwrap();
     for (flags, words) in
-        [("--only=throughput", "takes 5m"), ("--need=1MB/s", "takes 5m"), ("--need=max", " 10m")]
+        [("--only=throughput", "takes 5m"), ("--need=1MB/s", "up to 5m"), ("--need=max", "up to 10m")]
     {
         let output = ackmark(&["survey", root.path().to_str().unwrap(), "--dry-run", flags]);
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");

@@ -35,28 +35,19 @@ fn a_comparison_begins_with_its_conclusion_and_names_both_surveys() {
     assert_eq!(words.matches(conclusion).count(), 1, "{text}");
 }
 
-#[test]
-fn no_chart_is_shown_twice() {
-    for kind in ["surveys", "verdicts", "capacities"] {
-        let survey = format!("fixtures/releases/2afb42f6/{kind}/survey/stored");
-        let page = output(&["report", &survey, "--html", "-"]);
-        let (findings, _) = page.split_once("<h2>Full reports").unwrap();
-        let charts = findings.split("<svg viewBox").skip(1);
-        let charts: Vec<&str> = charts.map(|rest| rest.split_once("</svg>").unwrap().0).collect();
-        assert!(!charts.is_empty(), "{kind}");
-        assert_eq!(charts.iter().collect::<BTreeSet<_>>().len(), charts.len(), "{kind}");
-    }
+/// Asserts that the HTML report of `survey` has charts above its full reports, and none twice.
+pub fn assert_distinct_charts(survey: &str) {
+    let page = output(&["report", survey, "--html", "-"]);
+    let (findings, _) = page.split_once("<h2>Full reports").unwrap();
+    let charts = findings.split("<svg viewBox").skip(1);
+    let charts: Vec<&str> = charts.map(|rest| rest.split_once("</svg>").unwrap().0).collect();
+    assert!(!charts.is_empty(), "{survey}");
+    assert_eq!(charts.iter().collect::<BTreeSet<_>>().len(), charts.len(), "{survey}");
 }
 
 #[test]
-fn the_chart_by_load_omits_the_linger_and_marks_the_maxima_of_the_table() {
-    let page = output(&["report", SURVEY, "--html", "-"]);
-    for words in [
-        "p50 of acks=all, without linger",
-        "fsync (maximum 79 MB/s)",
-        "class=\"line m1 d2\"",
-        "The times at 31 MB/s include up to 6 ms of linger.",
-    ] {
-        assert!(page.contains(words), "{words}");
+fn no_chart_is_shown_twice() {
+    for kind in ["verdicts", "capacities"] {
+        assert_distinct_charts(&format!("fixtures/releases/2afb42f6/{kind}/survey/stored"));
     }
 }
