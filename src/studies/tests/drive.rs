@@ -3,11 +3,10 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::StandardNormal;
 
 use super::verdict::verdict;
-use super::{assert_says, peak, printed_summary};
+use super::{assert_says, details_of, peak, printed_summary};
 use crate::analysis::results::devices::DeviceUse;
 use crate::studies::shared::disk_probes::{Device, Drive, Sample};
 use crate::studies::shared::questions::answer;
-use crate::studies::shared::workloads::Part;
 
 /// Builds a disk with one probe after every 10 GB, whose `speeds` are in MB/s.
 pub(super) fn probed(speeds: &[f64]) -> Drive {
@@ -20,7 +19,7 @@ pub(super) fn probed(speeds: &[f64]) -> Drive {
 
 #[test]
 fn a_lasting_fall_is_a_finding_and_a_dip_is_not() {
-    let mut survey = peak(Part::PeakSynced, 3, 2e4);
+    let mut survey = peak("fsync");
     survey.record.drive = probed(&[400.0, 600.0, 100.0, 90.0, 350.0, 250.0]);
     assert!(!printed_summary(&survey).contains("fell"));
     assert!(probed(&[500.0, 500.0, 100.0, 100.0, 100.0]).is_in_doubt());
@@ -31,12 +30,12 @@ fn a_lasting_fall_is_a_finding_and_a_dip_is_not() {
 }
 
 #[test]
-fn a_synced_mode_is_set_against_a_probe_with_its_syncs() {
-    let mut survey = peak(Part::PeakSynced, 3, 2e4);
+fn the_disks_speed_is_given_with_the_syncs_of_each_probed_mode() {
+    let mut survey = peak("direct-dsync");
     survey.record.drive = probed(&[200.0; 2]);
-    assert!(answer(&survey).findings.peaks[0].percent_of_disk.is_none());
+    assert!(!details_of(&survey).contains("MB/s with O_DIRECT"));
     survey.record.drive.synced_bytes_per_s.insert("direct-dsync".to_owned(), vec![25.6e6; 2]);
-    assert_says(&survey, &["O_DIRECT 20 (?) 80 (?)", "unsynced, roughly 77 MB/s with O_DIRECT"]);
+    assert_says(&survey, &["600 MB/s unsynced, 77 MB/s with O_DIRECT"]);
 }
 
 #[test]
@@ -64,7 +63,7 @@ fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
         ..Device::default()
     };
     let with_speeds = |speeds: [f64; 3]| {
-        let mut survey = peak(Part::PeakSynced, 3, 2e4);
+        let mut survey = peak("fsync");
         survey.record.devices = 2;
         let drive = &mut survey.record.drive;
         drive.devices = vec![device("sda", &[0, 2]), device("sdb", &[1])];
@@ -76,7 +75,7 @@ fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
         &with_speeds([50e6, 20e6, 50e6]),
         &[
             "Slow sdb (broker 2): 20 MB/s",
-            "at worst roughly 20 MB/s unsynced; one sync takes 1.0 ms",
+            "at worst 20 MB/s unsynced; one sync takes 1.0 ms",
         ],
     );
     assert!(!printed_summary(&with_speeds([50e6, 100e6, 50e6])).contains("Slow"));

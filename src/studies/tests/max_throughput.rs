@@ -42,20 +42,18 @@ fn the_limit_follows_the_evidence() {
 
 #[test]
 fn a_late_write_back_is_the_disks_unless_cpu_time_explains_it() {
-    let behind = |broker_thread, driver_thread, draining| Round {
+    let behind = |broker_thread, driver_thread| Round {
         writing_back: Some(0.4),
-        draining,
         ..round(false, [0.3, broker_thread, driver_thread, 0.1, 0.0, 0.0])
     };
-    assert_eq!(label(&behind(0.9, 0.1, 0.0)), "disk write-back");
-    assert_eq!(label(&behind(0.9, 0.1, 0.35)), "broker CPU");
-    assert_eq!(label(&behind(0.1, 0.1, 0.35)), "disk write-back");
-    assert_eq!(label(&behind(0.1, 1.0, 0.0)), "driver");
+    assert_eq!(label(&behind(0.9, 0.1)), "disk write-back");
+    assert_eq!(label(&behind(0.1, 0.1)), "disk write-back");
+    assert_eq!(label(&behind(0.1, 1.0)), "driver");
     let mut in_memory = blank_record();
     in_memory.drive.is_memory = true;
-    assert_eq!(behind(0.9, 0.1, 0.0).judged(&in_memory).label, "broker CPU");
+    assert_eq!(behind(0.9, 0.1).judged(&in_memory).label, "broker CPU");
 
-    let mut starved = behind(0.1, 0.7, 0.0);
+    let mut starved = behind(0.1, 0.7);
     assert_eq!(label(&starved), "disk write-back");
     starved.usage.throttled = 0.9;
     let decision = starved.judged(&blank_record());

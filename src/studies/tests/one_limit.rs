@@ -1,6 +1,5 @@
 //! A verdict has one limit, whether it is read in the summary, the report, the HTML or the JSON.
 
-use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
@@ -12,11 +11,10 @@ use crate::studies::shared::questions::capacity::megabytes;
 use crate::studies::shared::questions::{answer, mode_label};
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::summary::Summary;
-use crate::studies::shared::workloads::Part;
 use crate::studies::shared::{page, terminal_summary};
 
 /// Returns the words of an HTML page without its tags, quotes and entities.
-fn words_of_html(html: &str) -> String {
+pub(super) fn words_of_html(html: &str) -> String {
     let texts = html.split('<').map(|piece| piece.split_once('>').map_or(piece, |(_, text)| text));
     let text = texts.collect::<Vec<_>>().join(" ");
     let mut pieces = text.split('&');
@@ -25,7 +23,7 @@ fn words_of_html(html: &str) -> String {
     without_quotes(&[first].into_iter().chain(rest).collect::<String>())
 }
 
-fn without_quotes(text: &str) -> String {
+pub(super) fn without_quotes(text: &str) -> String {
     unwrapped(&text.replace(['\'', '"', '&', '<', '>'], ""))
 }
 
@@ -42,8 +40,9 @@ fn limited_by_in_html(html: &str, mode: &str) -> String {
     let table = html.split_once(">limited by<").unwrap().1.split_once("</table>").unwrap().0;
     let label = format!(">{}<", mode_label(mode));
     let row = table.split("<tr").find(|row| row.contains(&label)).unwrap();
-    // The table ends with the columns "limited by" and "while a replica is rebuilt".
-    words_of_html(&format!("<td{}", row.rsplit("<td").nth(1).unwrap()))
+    // The column is the last, except in the table of an earlier release.
+    let following = usize::from(table.contains("while a replica is rebuilt"));
+    words_of_html(&format!("<td{}", row.rsplit("<td").nth(following).unwrap()))
 }
 
 /// Checks that all outputs of a verdict or a search name the same limit, and returns its name if
@@ -80,7 +79,8 @@ fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> O
     let (details, html) = (terminal_summary::details(survey, summary), html());
     assert_eq!(limited_by_in_html(&html, &mode.durability), label, "{text}");
     // A terminal may wrap this entry of the verdict's table.
-    let table = details.split("\n\n").find(|block| block.contains(" limited by ")).unwrap();
+    let is_table = |block: &&str| block.contains(" limited by ") || block.contains(" limited by\n");
+    let table = details.split("\n\n").find(is_table).unwrap();
     assert!(label.split(' ').all(|word| table.contains(word)), "{label}\n{table}");
     let report = format!("{text} {}", without_quotes(&details));
     assert!(text.contains(&sentence), "{sentence}\n{text}");
@@ -103,14 +103,8 @@ pub(super) fn assert_one_limit(survey: &Survey, summary: &Summary) {
 
 #[test]
 fn every_stored_verdict_has_one_limit() {
-    let children = |folder: &Path| {
-        let entries = fs::read_dir(folder).into_iter().flatten();
-        entries.map(|entry| entry.unwrap().path()).collect::<Vec<_>>()
-    };
-    let releases = children(Path::new("fixtures/releases"));
-    let folders = releases.iter().flat_map(|release| children(release));
     let mut limits = Vec::new();
-    for folder in folders.map(|folder| folder.join("survey/stored")).filter(|path| path.exists()) {
+    for folder in super::releases::folders() {
         let survey = Survey::load(&folder).unwrap();
         let summary = answer(&survey);
         limits.extend(check(&survey, &summary, || page::render(&survey, &summary)));
@@ -128,20 +122,19 @@ fn slow_syncs_behind_other_processes_are_not_reported_as_the_disks() {
 
 #[test]
 fn a_round_at_maximum_throughput_has_the_limit_of_the_summary() {
-    let mut survey = super::peak(Part::PeakSynced, 3, 2e4);
+    let mut survey = super::peak("fsync");
     let result = &mut survey.results[0];
     result.environment = serde_json::json!({"cpu": {"allowed_count": 2}}).into();
     let nodes = serde_json::json!([
         {"name": "broker-1", "process": {"measured_cpus": 0.6}},
         {"name": "driver", "process": {"measured_cpus": 0.2}},
     ]);
-    result.cells[0].factors.durability = "fsync".to_owned();
     for repeat in &mut result.cells[0].repeats {
         repeat.nodes = serde_json::from_value(nodes.clone()).unwrap();
         repeat.contamination = serde_json::json!({"other_cpu_percent": 60});
     }
     let text = unwrapped(&printed_summary(&survey));
-    assert!(text.contains("Limit other processes (at fsync's maximum, "), "{text}");
-    assert!(text.contains("MB/s). They used 60 % of the CPUs, and the brokers had to"), "{text}");
-    assert!(details_of(&survey).contains("other processes in 2 of 2 rounds"));
+    assert!(text.contains("Limit other processes (at the maximum of fsync). "), "{text}");
+    assert!(text.contains("They used 60 % of the CPUs, and the brokers had to"), "{text}");
+    assert!(details_of(&survey).contains(") 1.0 other processes"));
 }

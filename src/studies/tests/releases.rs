@@ -3,12 +3,27 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use super::details_of;
+use super::one_limit::{without_quotes, words_of_html};
+use crate::studies::shared::page;
 use crate::studies::shared::questions::answer;
 use crate::studies::shared::stored::Survey;
+use crate::studies::shared::summary::number;
+
+/// Returns the folder of every survey, verdict and capacity search that a release stored.
+pub(super) fn folders() -> Vec<PathBuf> {
+    let children = |folder: &Path| {
+        let entries = fs::read_dir(folder).into_iter().flatten();
+        entries.map(|entry| entry.unwrap().path()).collect::<Vec<_>>()
+    };
+    let releases = children(Path::new("fixtures/releases"));
+    let all = releases.iter().flat_map(|release| children(release));
+    all.map(|folder| folder.join("survey/stored")).filter(|path| path.exists()).collect()
+}
 
 /// Returns the summary that `release` stored, and the one made now from the same files.
 fn summaries(release: &str, name: &str) -> (Value, Value) {
@@ -49,6 +64,37 @@ fn assert_same_figures(then: &Value, now: &Value, count: usize) {
         |(name, stored): (&String, _)| format!("{name}: {stored}, now {:?}", now.get(name));
     let changed: Vec<_> = then.iter().filter(differs).map(describe).collect();
     assert!(changed.is_empty(), "{}", changed.join("\n"));
+}
+
+/// Returns whether `text` has `value` as a word, with or without a mark after it.
+fn shows(text: &str, value: &str) -> bool {
+    text.split(' ').any(|word| word.trim_end_matches(['?', '~', '+', '*']) == value)
+}
+
+#[test]
+fn every_value_of_a_releases_tables_is_in_todays_reports() {
+    let mut checked = 0;
+    for folder in folders() {
+        let stored = fs::read(folder.join("survey.json")).unwrap();
+        let stored: Value = serde_json::from_slice(&stored).unwrap();
+        let survey = Survey::load(&folder).unwrap();
+        let (details, page) = (details_of(&survey), page::render(&survey, &answer(&survey)));
+        let rows = page.split("<tr").skip(1).filter_map(|rest| rest.split("</tr>").next());
+        let rows: Vec<_> = rows.map(|row| words_of_html(&format!("<tr{row}"))).collect();
+        let sections = list(&stored["summary"]["sections"]).iter();
+        let tables = sections.flat_map(|section| list(&section["tables"]));
+        for row in tables.flat_map(|table| list(&table["rows"])) {
+            let medians = list(&row["entries"]).iter().filter_map(|entry| entry["median"].as_f64());
+            let values: Vec<_> = medians.map(number).collect();
+            let has_values = |text: &String| values.iter().all(|value| shows(text, value));
+            let label = without_quotes(row["label"].as_str().unwrap());
+            let is_on_page = rows.iter().any(|own| own.starts_with(&label) && has_values(own));
+            let context = format!("{}: {label}: {values:?}", folder.display());
+            assert!(values.is_empty() || (is_on_page && has_values(&details)), "{context}");
+            checked += values.len();
+        }
+    }
+    assert!(checked > 800, "{checked}");
 }
 
 #[test]

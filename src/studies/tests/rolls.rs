@@ -6,7 +6,7 @@ use crate::analysis::results::storage::StorageMark;
 use crate::studies::shared::need::Outcome;
 use crate::studies::shared::questions::answer;
 use crate::studies::shared::stored::Survey;
-use crate::studies::shared::workloads::{MODES, Part, Site};
+use crate::studies::shared::workloads::{Part, Site};
 
 /// Makes all logs roll once in `every_s`.
 pub(super) fn roll_every(survey: &mut Survey, every_s: u64) {
@@ -31,11 +31,10 @@ fn sized(mut survey: Survey, partitions: u32, segment_mib: u64, megabytes: f64) 
 #[test]
 fn paced_runs_have_the_users_segments_however_short_they_are() {
     let mut record = verdict("fsync", 0, 1).record;
-    let site =
-        Site { modes: MODES.into(), free_bytes: 20 << 30, memory_bytes: 1 << 40, run_s: 10.0 };
+    let site = Site { free_bytes: 20 << 30, memory_bytes: 1 << 40, run_s: 10.0 };
     for size in ["64MiB", "1GiB"] {
-        for part in [Part::Need, Part::OtherModes, Part::HalfTails, Part::LightTails] {
-            let text = part.toml(&record, &site, 1);
+        for part in [Part::Need, Part::Again, Part::Fast] {
+            let text = part.toml(&record, &site);
             assert!(text.contains(&format!("segment_bytes = \"{size}\"")), "{text}");
         }
         record.settings.insert("segment_bytes".to_owned(), "1GiB".to_owned());

@@ -26,7 +26,7 @@ use crate::studies::shared::need::{Need, Outcome};
 use crate::studies::shared::request::Options;
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::system::System;
-use crate::studies::shared::workloads::{MODES, Part, Site};
+use crate::studies::shared::workloads::{Part, Site};
 
 /// Builds a verdict on `system` with a pause of `pause_ms` in each second.
 fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {
@@ -102,29 +102,24 @@ fn kafkas_rolls_are_bounded_until_its_logs_have_filled_a_segment() {
 #[test]
 fn kafka_and_its_control_get_the_java_producers_defaults_and_equal_segments() {
     let record = on(System::Kafka, "page-cache", 0, ClientView::default()).record;
-    let site =
-        Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
+    let site = Site { free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
     for (part, system) in [(Part::Need, SystemKind::Kafka), (Part::Control, SystemKind::Ackmark)] {
         let Workload { load, cluster, matrix, .. } =
-            Workload::from_text(Path::new("w"), &part.toml(&record, &site, 1)).unwrap();
+            Workload::from_text(Path::new("w"), &part.toml(&record, &site)).unwrap();
         assert_eq!((matrix.systems, cluster.segment_bytes), (vec![system], 1 << 30));
         assert_eq!((load.batch_bytes, load.linger.as_millis(), load.in_flight_max), (16_384, 5, 5));
-        assert!(load.idempotent && load.partitioner == Partitioner::Sticky);
+        assert!(load.idempotent && load.partitioner == Partitioner::KeyRandom);
     }
 }
 
 #[test]
-fn the_users_java_producers_keep_their_defaults_on_ackmarks_brokers() {
+fn ackmarks_brokers_get_the_java_producers_defaults_too() {
     let mut record = verdict("fsync", 0, 1).record;
-    let site =
-        Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
-    for has_java_defaults in [false, true] {
-        record.need.as_mut().unwrap().setup.producers.has_java_defaults = has_java_defaults;
-        let text = Part::Need.toml(&record, &site, 1);
-        let load = Workload::from_text(Path::new("w"), &text).unwrap().load;
-        let settings = (load.batch_bytes, load.linger.as_millis(), load.in_flight_max);
-        assert_eq!(settings == (16_384, 5, 5) && load.idempotent, has_java_defaults, "{text}");
-    }
+    record.need.as_mut().unwrap().setup.producers.has_java_defaults = true;
+    let site = Site { free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
+    let load = Workload::from_text(Path::new("w"), &Part::Need.toml(&record, &site)).unwrap().load;
+    assert_eq!((load.batch_bytes, load.linger.as_millis(), load.in_flight_max), (16_384, 5, 5));
+    assert!(load.idempotent && load.partitioner == Partitioner::KeyRandom && load.producers > 0);
 }
 
 #[test]
@@ -167,6 +162,7 @@ fn an_existing_cluster_gets_one_bounded_topic_within_the_cap_on_writes() {
     };
     for (brokers, replicas, min_isr) in [(1, 1, 1), (2, 2, 1), (9, 3, 2)] {
         let (workload, _) = load(brokers, 1_000_000_000).unwrap();
+        assert!(workload.load.partitioner == Partitioner::Sticky);
         let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
         assert!((7e8..1e9).contains(&(seconds * need.bytes_per_s * replicas as f64)), "{seconds}");
         assert_eq!(
@@ -412,10 +408,9 @@ fn the_control_gets_the_users_producers_and_flushes_as_kafka_does() {
     setup.producers.count = Some(7);
     setup.producers.in_flight = Some(2);
     setup.flushing = Some(Flushing { messages: Some(50), interval_ms: None });
-    let site =
-        Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
+    let site = Site { free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
     for part in [Part::Need, Part::Control, Part::Fast] {
-        let workload = Workload::from_text(Path::new("w"), &part.toml(&record, &site, 1)).unwrap();
+        let workload = Workload::from_text(Path::new("w"), &part.toml(&record, &site)).unwrap();
         assert_eq!((workload.load.producers, workload.load.in_flight_max), (7, 2));
         let flushes =
             matches!(workload.cells()[0].durability, PageCacheFlush(flush) if flush.messages == 50);

@@ -1,56 +1,51 @@
 use super::verdict::{fill, verdict};
-use super::{assert_says, details_of, survey};
+use super::{details_of, unwrapped};
 use crate::analysis::results::procedure::Procedure;
 use crate::studies::shared::compare::compare;
 use crate::studies::shared::page::pictures;
 use crate::studies::shared::questions::answer;
 use crate::studies::shared::stored::Survey;
-use crate::studies::shared::workloads::Part;
 
 const CALM: [u64; 9] = [20; 9];
 const ONE_STALL: [u64; 9] = [0, 0, 0, 0, 400, 0, 0, 0, 0];
 
-/// Builds unbroken runs at light load, in `page-cache` and `direct-dsync` mode. Each second begins
-/// with a pause, whose milliseconds are in `cached` and `direct`.
+/// Builds a verdict on the modes `page-cache` and `direct-dsync`. Each second begins with a pause,
+/// whose milliseconds are in `cached` and `direct`.
 fn tails(cached: [u64; 9], direct: [u64; 9]) -> Survey {
-    survey(Part::LightTails, |cells| {
-        for cell in cells {
-            let pauses_ms = if cell.factors.durability == "page-cache" { cached } else { direct };
-            fill(cell, &pauses_ms);
-            cell.set_procedure(Procedure::UnbrokenRun);
-        }
-    })
+    let mut survey = verdict("page-cache", 0, 1);
+    let cells = &mut survey.results[0].cells;
+    cells.extend(verdict("direct-dsync", 0, 1).results.remove(0).cells);
+    for (cell, pauses_ms) in cells.iter_mut().zip([cached, direct]) {
+        fill(cell, &pauses_ms);
+        cell.set_procedure(Procedure::UnbrokenRun);
+    }
+    survey.record.modes.push("direct-dsync".to_owned());
+    survey.record.need.as_mut().unwrap().durability.push("direct-dsync".to_owned());
+    survey
 }
 
 #[test]
 fn each_row_shows_its_own_tail_and_is_marked_if_few_stalls_decide_it() {
-    let survey = tails(CALM, ONE_STALL);
-    assert_says(
-        &survey,
-        &["page cache, acks=all 10 (", "O_DIRECT, acks=all 310~ (", "O_DIRECT 400 400"],
-    );
-    assert!(details_of(&survey).contains("~ decided by few stalls"));
-    let findings = answer(&survey).findings;
-    let measured: Vec<_> = findings.latencies.iter().filter(|row| row.tail.p99.is_some()).collect();
-    assert_eq!(measured.len(), 4);
-    for tail in measured.iter().map(|row| &row.tail) {
-        let (_, high) = tail.p99.and_then(|p99| p99.estimate.range).expect("a range");
-        assert!(high <= tail.worst.expect("a record").value() * 1.001, "{tail:?}");
-        assert!(tail.curve.last().is_some_and(|(nines, _)| *nines >= 2.0), "{tail:?}");
+    let details = details_of(&tails(CALM, ONE_STALL));
+    for words in ["page cache 10 (", "O_DIRECT 310~ (", "~ decided by few stalls"] {
+        assert!(details.contains(words), "{words}\n{details}");
     }
+    let modes = answer(&tails(CALM, ONE_STALL)).verdict.expect("a verdict").modes;
+    let few_stalls: Vec<_> = modes.iter().map(|mode| mode.p99()?.few_stalls).collect();
+    assert_eq!(few_stalls, [Some(false), Some(true)]);
 }
 
 #[test]
 fn a_comparison_concludes_that_a_pausing_drive_is_slower() {
     let calm = tails(CALM, CALM);
     let pausing = tails(CALM, [0, 500, 0, 500, 0, 500, 0, 500, 0]);
-    let opening = |base, new| compare(base, new, 0.03).text().lines().next().map(str::to_owned);
+    let compared = |base, new| unwrapped(&compare(base, new, 0.03).text());
     for (base, new, word) in [(&calm, &pausing, "slower"), (&pausing, &calm, "faster")] {
-        let text = opening(base, new).expect("a line");
-        assert!(text.starts_with(&format!("The new survey is {word} in")), "{text}");
-        assert!(text.ends_with("2 of 4 p99s (up to 48x)."), "{text}");
+        let text = compared(base, new);
+        let conclusion = format!("The new survey is {word} in 1 of 2 p99s (up to 48x).");
+        assert!(text.contains(&conclusion), "{text}");
     }
-    assert!(opening(&pausing, &pausing).is_some_and(|text| text.starts_with("Neither")));
+    assert!(compared(&pausing, &pausing).contains("Neither survey is faster"));
 }
 
 #[test]
@@ -58,7 +53,7 @@ fn timelines_share_their_axis_and_a_verdicts_has_its_limit() {
     let charts = pictures::over_time(&tails(CALM, ONE_STALL));
     let axes: Vec<_> =
         charts.iter().map(|picture| format!("{:?}", picture.chart.y_ticks)).collect();
-    assert_eq!(axes, vec![axes[0].clone(); 4]);
+    assert_eq!(axes, vec![axes[0].clone(); 2]);
 
     let mut survey = verdict("fsync", 0, 1);
     survey.results[0].cells[0].set_procedure(Procedure::UnbrokenRun);

@@ -22,7 +22,6 @@ use crate::studies::shared::slices::Slice;
 use crate::studies::shared::stored::{Record, Survey};
 use crate::studies::shared::system::System;
 use crate::studies::shared::tail::Tail;
-use crate::studies::shared::workloads::Part;
 
 /// Builds a required load of 10,000 records per second.
 pub(crate) fn need(p99_ms: f64) -> Need {
@@ -63,8 +62,7 @@ fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     let pool = Pool::of(&slices);
     assert_eq!(pool.quantile_ms(0.99).map(f64::round), Some(100.0));
     assert_eq!(pool.quantile_ms(0.98).map(f64::round), Some(1.0));
-    assert!(pool.estimate(0.99).is_some_and(|estimate| estimate.is_too_noisy()));
-    assert_eq!(pool.estimate(0.9999), None);
+    assert!(pool.supports(0.99) && !pool.supports(0.9999));
 }
 
 /// Makes `cell` a run of 10,000 records per second that take 1 ms each, except that each second
@@ -100,7 +98,7 @@ pub(super) fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
 /// Builds a verdict on `mode` with a p99 limit of 30 ms, from a run of 120 s with a pause of
 /// `pause_ms` once in `every_s`.
 pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
-    let mut survey = survey(Part::Need, |cells| {
+    let mut survey = survey(|cells| {
         cells.truncate(1);
         mode.clone_into(&mut cells[0].factors.durability);
         fill(
@@ -202,24 +200,6 @@ fn the_bounds_of_the_late_share_are_seldom_wrong() {
 }
 
 #[test]
-fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
-    let mut random = ChaCha8Rng::seed_from_u64(1);
-    let mut survey = verdict("fsync", 0, 1);
-    let cell = &mut survey.results[0].cells[0];
-    let runs: Vec<_> = (0..101)
-        .map(|_| {
-            fill(cell, &[(); 9].map(|()| random.random_range(180..=260)));
-            let p90 = Tail::of(cell).and_then(|tail| tail.predicted(0.9)).expect("a p90");
-            (p90.value, p90.range.expect("a range"))
-        })
-        .collect();
-    let pairs = runs.iter().zip(&runs[1..]);
-    let inside = pairs.filter(|((_, (low, high)), (next, _))| (low..=high).contains(&next)).count();
-    let narrow = runs.iter().filter(|(_, (low, high))| *high <= 2.0 * low).count();
-    assert!(inside >= 85 && narrow >= 85, "{inside} inside, {narrow} narrow");
-}
-
-#[test]
 fn a_backlog_that_grows_fails_and_a_stall_at_the_end_does_not() {
     let behind = |records: fn(u64) -> u64| {
         let mut survey = verdict("fsync", 0, 1);
@@ -280,13 +260,11 @@ fn a_verdict_that_lacked_cpu_time_says_so() {
 }
 
 #[test]
-fn the_named_modes_decide_and_a_brief_look_never_holds() {
+fn a_named_mode_that_was_not_run_is_inconclusive() {
     let mut survey = verdict("page-cache", 0, 1);
     survey.record.need = Some(need(30.0));
     survey.record.modes.push("fsync".to_owned());
-    let phrases =
-        ["fsync is inconclusive: it was not run", "page cache is inconclusive: it ran for only"];
-    assert_is(&survey, Outcome::Inconclusive, &phrases);
+    assert_is(&survey, Outcome::Inconclusive, &["fsync is inconclusive: it was not run"]);
 }
 
 #[test]
@@ -519,15 +497,11 @@ fn records_without_a_response_count_with_the_time_that_they_waited() {
 }
 
 #[test]
-fn a_verdict_without_a_throughput_has_its_tables_and_no_highest_rate() {
+fn a_verdict_without_short_steps_has_an_unfinished_search() {
     let summary = serde_json::to_value(answer(&verdict("fsync", 0, 1))).expect("JSON");
     assert_eq!(summary["verdict"]["modes"][0]["is_search_unfinished"], true);
-    for (at, id) in ["throughput", "evidence_percent"].into_iter().enumerate() {
-        let table = &summary["sections"][1]["tables"][at];
-        let nulls = vec![json!(null); table["columns"].as_array().expect("columns").len()];
-        assert_eq!(table["id"], id);
-        assert_eq!(table["rows"], json!([{"label": "fsync", "entries": nulls}]));
-    }
+    let row = &summary["sections"][0]["tables"][0]["rows"][0];
+    assert_eq!([&row["label"], &row["entries"][1]], ["fsync", "10 or more"]);
 }
 
 #[test]

@@ -12,9 +12,8 @@ use crate::studies::tests::{assert_golden, unwrapped};
 /// Returns the outcome and the summary of a verdict on a light load, after applying `change` to its
 /// result.
 fn changed(mode: &str, change: impl Fn(&mut RunResult)) -> (Outcome, String) {
-    let mut case = case(World::default(), Ackmark, mode, 5.0, None).with("--budget 30s");
-    case.is_whole = false;
-    let mut survey = case.run().unwrap().survey;
+    let case = case(World::default(), Ackmark, mode, 5.0, None).with("--budget 30s");
+    let mut survey = case.without_search().run().unwrap().survey;
     survey.results.iter_mut().for_each(change);
     let summary = questions::answer(&survey);
     let printed = unwrapped(&terminal_summary::render(&survey, &summary));

@@ -1,31 +1,23 @@
 //! Tests the verdicts and summaries of particular simulated machines.
 
-use std::time::Duration;
-
 use super::model::World;
 use super::{Answer, Case};
-use crate::analysis::report::document;
 use crate::analysis::results::revision;
-use crate::kafka::types::{Acks, DurabilityMode};
+use crate::kafka::types::DurabilityMode;
 use crate::studies::shared::capacity::Goal;
-use crate::studies::shared::findings::Findings;
-use crate::studies::shared::findings::latency::Load;
-use crate::studies::shared::findings::load_curve::{self, Percentile};
 use crate::studies::shared::judge::advice::Change;
-use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::need::Outcome::{self, Fails, Holds, Inconclusive};
-use crate::studies::shared::page::by_load;
-use crate::studies::shared::request::SurveyError;
-use crate::studies::shared::schedule::Step;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::system::System::{self, Ackmark, Kafka};
 use crate::studies::shared::workloads::Part;
+use crate::studies::survey::setup::Only;
 use crate::studies::tests::{
     assert_golden, assert_says, details_of, printed_summary, unwrapped, verdict,
 };
 
-pub(super) fn case(
+/// Returns a verdict with the default topic and producers.
+pub(super) fn default_case(
     world: World,
     system: System,
     mode: &str,
@@ -35,6 +27,34 @@ pub(super) fn case(
     let bytes_per_s = 1e6 * megabytes;
     let durability = vec![mode.to_owned()];
     Case::new(world, Some(Need { bytes_per_s, p99_ms, durability, system, ..verdict::need(0.0) }))
+}
+
+/// Returns a verdict on three partitions whose batches hardly linger, so that its latency and its
+/// rolls are those that `world` was chosen for.
+pub(super) fn case(
+    world: World,
+    system: System,
+    mode: &str,
+    megabytes: f64,
+    p99_ms: Option<f64>,
+) -> Case {
+    let mut case = default_case(world, system, mode, megabytes, p99_ms);
+    let need = case.need.as_mut().unwrap();
+    need.partitions = Some(3);
+    batch_briefly(need);
+    case
+}
+
+/// Gives a load on ackmark's brokers one producer, with large batches that linger for at most a
+/// millisecond. A light load does not linger at all.
+pub(super) fn batch_briefly(need: &mut Need) {
+    if need.system == Ackmark {
+        let is_light = need.bytes_per_s > 0.0 && need.records_per_s() <= 2_000;
+        let most_us = need.limit_ms().map_or(1_000, |ms| 1_000_u64.min((100.0 * ms) as u64));
+        need.linger_us.get_or_insert(if is_light { 0 } else { most_us });
+        need.setup.producers.count.get_or_insert(1);
+        need.setup.producers.batch_bytes.get_or_insert(512 << 10);
+    }
 }
 
 fn expect(case: &Case, outcome: Outcome, words: &str) -> Answer {
@@ -124,12 +144,11 @@ fn a_load_with_too_few_batches_for_a_p99_shows_its_median() {
 
 #[test]
 fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() {
-    let on = |cpus| {
-        let world = World { writes_per_s: 1_000.0, cpus, memory_bytes: 256e9, ..World::default() };
-        case(world, Ackmark, "fsync", 5.0, Some(120.0))
-    };
-    expect(&on(2.0), Holds, "3 partitions");
-    let answer = expect(&on(64.0), Fails, "42 partitions");
+    let world =
+        World { writes_per_s: 1_000.0, cpus: 64.0, memory_bytes: 256e9, ..World::default() };
+    expect(&case(world, Ackmark, "fsync", 5.0, Some(120.0)), Holds, "3 partitions");
+    let answer =
+        expect(&default_case(world, Ackmark, "fsync", 5.0, Some(120.0)), Fails, "42 partitions");
     assert!(answer.printed.contains("drive IOPS.") && answer.mode.sufficient_advice.is_none());
     assert_golden("ackmark-iops", &answer.printed);
 }
@@ -214,121 +233,6 @@ fn segments_shrink_only_if_the_run_would_not_fit() {
     assert_eq!(wide.revision, revision::Method::Verdict.current());
 }
 
-#[test]
-fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
-    let server = World {
-        bytes_per_s: 7e9,
-        sync_s: 30e-6,
-        copies: 1.0,
-        cpus: 64.0,
-        memory_bytes: 512e9,
-        free_bytes: 3.8e12,
-        ..World::default()
-    };
-    for (name, world) in
-        [("server", server), ("volume", World { sync_s: 5e-3, ..World::default() })]
-    {
-        let answer = Case::new(world, None).run().unwrap();
-        assert!(
-            answer.machine.elapsed() < Duration::from_secs(264),
-            "{:?}",
-            answer.machine.elapsed()
-        );
-        assert_golden(&format!("plain-{name}"), &answer.printed);
-    }
-}
-
-#[test]
-fn the_charted_p99_is_that_of_the_unbroken_run_without_the_linger() {
-    let world = World { sync_s: 5e-3, ..World::default() };
-    let mut survey = Case::new(world, None).run().unwrap().survey;
-    let findings = Findings::of(&survey);
-    let latency = findings.latency(Load::Half, DurabilityMode::Fsync, Acks::All).unwrap();
-    let from_send_ms = latency.tail.p99.unwrap().value() - 4.0;
-    let tails =
-        survey.results.iter_mut().filter(|result| result.workload.name == Part::HalfTails.name());
-    for cell in tails.flat_map(|result| &mut result.cells) {
-        let percentiles_ns = &mut cell.latency.acknowledged_service.percentiles_ns;
-        percentiles_ns.insert("p99".to_owned(), (1e6 * from_send_ms) as u64);
-    }
-    let points = load_curve::of(&survey, &findings, DurabilityMode::Fsync, Percentile::P99);
-    let [(_, p99)] = points[..] else { panic!("{points:?}") };
-    assert!((p99.value() - from_send_ms).abs() < 1e-3, "{p99:?} against {from_send_ms}");
-}
-
-#[test]
-fn a_long_survey_charts_the_p99_with_the_maximum_of_a_mode_that_has_none() {
-    let mut survey = Case::new(World::default(), None).with("--budget 10m").run().unwrap().survey;
-    // The model does not time batches from their sending, which the charts need.
-    for cell in survey.results.iter_mut().flat_map(|result| &mut result.cells) {
-        let percentiles_ns = &mut cell.latency.acknowledged_service.percentiles_ns;
-        percentiles_ns.extend(["p50", "p99"].map(|name| (name.to_owned(), 1_000_000_000)));
-    }
-    let mut findings = Findings::of(&survey);
-    for latency in &mut findings.latencies {
-        latency.tail.p99.take_if(|_| latency.mode == DurabilityMode::Fsync);
-    }
-    let page = document::page("", &[by_load::section(&[("", &survey, &findings)]).unwrap()]);
-    assert!(page.contains("p99 of acks=all, without linger"));
-    assert_eq!(page.matches("fsync (maximum ").count(), 2);
-}
-
-#[test]
-fn an_interrupted_survey_keeps_its_first_round_and_starts_no_unbroken_run() {
-    for sync_s in [30e-6, 5e-3] {
-        let case = Case::new(World { sync_s, ..World::default() }, None);
-        let answer = Case { interrupted_at: Some("round 2:"), ..case }.run().unwrap();
-        assert!(!answer.survey.cells(Part::Half).is_empty(), "{}", answer.printed);
-        assert!(answer.survey.cells(Part::HalfTails).is_empty(), "{}", answer.printed);
-    }
-}
-
-#[test]
-fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
-    let case = Case::new(World::default(), None).with("--budget 100s");
-    let [full, capped] = [case.clone(), case.with("--max-write 3GB")].map(|case| {
-        let survey = case.run().unwrap().survey;
-        let notes = format!("{:?} {:?}", survey.record.notes, survey.record.written_bytes);
-        survey.cells(Part::HalfTails).first().expect(&notes).repeats[0].measured_s
-    });
-    assert!(capped < full, "{capped:?} {full:?}");
-}
-
-#[test]
-fn a_steady_state_run_fits_a_small_write_cap_or_is_refused_for_that_cap() {
-    // At the disk's own speed, even the shortest run would write 20 GB.
-    let world = World { bytes_per_s: 4e9, cpus: 4.0, ..World::default() };
-    let case = Case { only: Some(Step::Steady), ..Case::new(world, None) }.with("--budget 1m");
-    let answer = case.with("--max-write 12GB").run().unwrap();
-    assert!(!answer.survey.cells(Part::Steady).is_empty(), "{}", answer.printed);
-    assert!(matches!(case.with("--max-write 2GB").run(), Err(SurveyError::Wear(..))));
-}
-
-#[test]
-fn an_uncertain_maximum_is_marked_with_the_limit_that_shortened_its_runs() {
-    let case = Case::new(World { bytes_per_s: 1.5e9, cpus: 16.0, ..World::default() }, None);
-    for (flags, limit) in [
-        ("--max-write 20GB", Some("--max-write limited")),
-        ("--budget 30s --max-write 5000GB", Some("; --budget limited")),
-        ("--max-write 5000GB", None),
-    ] {
-        let text = unwrapped(&case.with(flags).run().unwrap().printed);
-        assert_eq!(text.contains("maximum, roughly"), limit.is_some(), "{flags}: {text}");
-        assert!(limit.is_none_or(|limit| text.contains(limit)), "{flags}: {text}");
-        let advises_bytes = text.contains("a larger --max-write");
-        assert_eq!(advises_bytes, flags == "--max-write 20GB", "{flags}: {text}");
-    }
-}
-
-#[test]
-fn probes_that_a_cpu_quota_would_slow_are_left_out() {
-    let [free, starved] = [2.0, 0.2].map(|cpus| {
-        let case = Case::new(World { cpus, ..World::default() }, None).with("--budget 30s");
-        case.run().unwrap().survey.record.drive.probes
-    });
-    assert!(starved.len() < free.len(), "{starved:?} {free:?}");
-}
-
 /// A verdict from a real run, as `scripts/calibrate/margins.py` stored it, with the model of the
 /// machine that it ran on.
 #[derive(serde::Deserialize)]
@@ -345,7 +249,10 @@ fn the_model_predicts_real_verdicts_near_the_limit() {
     let all: Vec<RealVerdict> = serde_json::from_slice(&stored).unwrap();
     let outcomes: Vec<_> = all
         .into_iter()
-        .map(|real| {
+        .map(|mut real| {
+            // The real runs had this shape of load.
+            real.need.partitions.get_or_insert(3);
+            batch_briefly(&mut real.need);
             let case = Case::new(real.world, Some(real.need)).with(&real.flags);
             (real.outcome, case.run().unwrap().mode.outcome)
         })
@@ -381,14 +288,6 @@ fn faster_syncs_are_advised_only_where_a_lone_sync_is_slow() {
 }
 
 #[test]
-fn a_paced_run_at_full_speed_counts_all_its_records() {
-    let survey = Case::new(World::default(), None).run().unwrap().survey;
-    let cell = &survey.cells(Part::PeakCached)[0];
-    assert_eq!((cell.factors.rate_per_s.is_some(), cell.warmup_s()), (true, Some(0.0)));
-    assert!(survey.results.iter().all(|it| it.revision == revision::Method::Survey.current()));
-}
-
-#[test]
 fn a_lighter_load_is_not_advised_for_a_drive_that_pauses_while_nearly_idle() {
     let world = World { pause_s: 0.4, period_s: 5.0, ..World::default() };
     let advises_less = |megabytes| {
@@ -415,7 +314,8 @@ fn followers_that_lag_under_acks_1_miss_only_a_limit_on_end_to_end_latency() {
 #[test]
 fn dry_runs_show_finite_plans() {
     assert_golden("dry-run-plain", &Case::new(World::default(), None).dry_run());
-    let mut verdict = case(World::default(), Ackmark, "fsync", 1.0, Some(50.0)).with("--budget 1m");
+    let mut verdict =
+        default_case(World::default(), Ackmark, "fsync", 1.0, Some(50.0)).with("--budget 1m");
     verdict.need.as_mut().unwrap().setup.producers.count = Some(4);
     assert_golden("dry-run-verdict", &verdict.dry_run());
     let search = Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict };
@@ -428,8 +328,8 @@ fn the_dry_run_and_the_start_announce_one_bound_that_the_survey_keeps() {
     let plain = Case::new(world, None);
     let verdict = case(world, Ackmark, "fsync", 5.0, None);
     for case in [
-        Case { only: Some(Step::Steady), ..plain.clone() },
-        Case { only: Some(Step::Throughput), ..plain.clone() },
+        plain.clone().only(Only::Steady),
+        plain.clone().only(Only::Throughput),
         plain,
         Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict.clone() },
         verdict,
@@ -449,7 +349,7 @@ fn the_summary_and_the_report_compare_a_mode_with_the_disk_under_the_same_syncs(
     let world = World { bytes_per_s: 2e9, sync_s: 0.02, cpus: 4.0, ..World::default() };
     let verdict = |system| case(world, system, "fsync", 2.0, None).with("--budget 1m");
     for case in [
-        Case { only: Some(Step::Throughput), ..Case::new(world, None).with("--budget 30s") },
+        Case::new(world, None).with("--budget 30s").only(Only::Throughput),
         verdict(Ackmark),
         verdict(Kafka),
         Case { goal: Some(Goal { up_to_bytes_per_s: Some(2e6) }), ..verdict(Ackmark) },

@@ -1,5 +1,4 @@
-//! Implements the survey's `Machine` with the queueing model. Faults are not modelled, so workloads
-//! that have them run without.
+//! Implements the survey's `Machine` with the queueing model.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -14,6 +13,7 @@ use serde_json::json;
 
 use super::model::{Cluster, DriveState, Load, Piece, SPREAD, UNLIMITED, World};
 use super::observers::Trace;
+use super::staircase::Staircase;
 use crate::analysis::results::measured::{self, Measured};
 use crate::analysis::results::procedure::Procedure;
 use crate::analysis::results::schema::{self, RunResult, Status};
@@ -28,7 +28,8 @@ use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::run::RunError;
-use crate::harness::runner::session::{Method, Reading, Repeats, WRITTEN_BACK_DRAIN};
+use crate::harness::runner::session::staircase::{Stairs, Workloads};
+use crate::harness::runner::session::{Method, Reading, Repeats};
 use crate::kafka::types::{Acks, DurabilityMode, SystemKind};
 use crate::runtime::measure::environment::{DiskIdentity, OtherWork};
 use crate::runtime::measure::histogram::LatencyHistogram;
@@ -37,13 +38,15 @@ use crate::studies::shared::machine::{Machine, Result, Work};
 use crate::studies::shared::slices::Slice;
 
 /// The seconds for which the load generator waits for its last responses.
-const DRAIN_S: f64 = 5.0;
+pub(super) const DRAIN_S: f64 = 5.0;
 const KAFKA_WARM_UP_S: f64 = 90.0;
 
 #[derive(Clone)]
 pub(super) struct Simulated {
     world: World,
     pub(super) other_work: Vec<OtherWork>,
+    /// The seconds after which a safety check stops each load.
+    pub(super) load_s_max: f64,
     pub(super) state: Rc<RefCell<State>>,
 }
 
@@ -51,7 +54,7 @@ pub(super) struct State {
     pub(super) drive: DriveState,
     began_s: f64,
     occupied_bytes: f64,
-    random: ChaCha8Rng,
+    pub(super) random: ChaCha8Rng,
     pub(super) runs: Vec<Met>,
 }
 
@@ -65,11 +68,11 @@ pub(super) struct Met {
     pub(super) has_spent_credit: bool,
 }
 
-struct Session {
+pub(super) struct Session {
     machine: Simulated,
-    workload: Workload,
+    pub(super) workload: Workload,
     method: Method,
-    cells: Vec<(Cell, Vec<Measured>, schema::Cell)>,
+    pub(super) cells: Vec<(Cell, Vec<Measured>, schema::Cell)>,
     write_backs: Vec<Duration>,
     is_warm: bool,
 }
@@ -82,7 +85,8 @@ impl Simulated {
         let drive =
             DriveState { now_s: began_s, credit_bytes: world.burst_bytes, written_bytes: 0.0 };
         let state = State { drive, began_s, occupied_bytes: 0.0, random, runs: Vec::new() };
-        Simulated { world, other_work: Vec::new(), state: Rc::new(RefCell::new(state)) }
+        let state = Rc::new(RefCell::new(state));
+        Simulated { world, other_work: Vec::new(), load_s_max: UNLIMITED, state }
     }
 
     pub(super) fn disk(&self) -> DiskIdentity {
@@ -95,9 +99,17 @@ impl Simulated {
         }
     }
 
-    fn occupy(&self, bytes: f64) {
+    /// Lets a cluster take `seconds` to get ready, and longer if its disk hangs.
+    pub(super) fn start(&self, seconds: f64) {
+        self.sleep(Duration::from_secs_f64(seconds));
+        let hang_s = self.world.hang_left_s(self.state.borrow().drive.now_s);
+        self.sleep(Duration::from_secs_f64(hang_s));
+    }
+
+    /// Takes the space for `replica_bytes` of each replica.
+    pub(super) fn occupy(&self, replica_bytes: f64) {
         let mut state = self.state.borrow_mut();
-        state.occupied_bytes += bytes;
+        state.occupied_bytes += self.world.copies * replica_bytes;
         assert!(state.occupied_bytes <= self.world.free_bytes, "the disk is full");
     }
 }
@@ -259,6 +271,10 @@ impl Machine for Simulated {
     fn open(&self, workload: Workload, method: Method) -> Result<Box<dyn Repeats>> {
         Ok(Box::new(Session::new(self, workload, method)))
     }
+
+    fn staircase(&self, workloads: Workloads) -> Result<Box<dyn Stairs>> {
+        Ok(Box::new(Staircase::new(self, workloads)))
+    }
 }
 
 fn finite(limit: f64) -> Option<f64> {
@@ -266,7 +282,7 @@ fn finite(limit: f64) -> Option<f64> {
 }
 
 /// Advances by `seconds`, or until `is_done`.
-fn pieces(
+pub(super) fn pieces(
     cluster: &mut Cluster<'_>,
     seconds: f64,
     is_done: fn(&mut Cluster<'_>) -> bool,
@@ -279,8 +295,18 @@ fn pieces(
     pieces
 }
 
+/// Ends the load and writes the page cache back. Returns the pieces of each second that this took.
+pub(super) fn write_back(cluster: &mut Cluster<'_>) -> Vec<Vec<Piece>> {
+    cluster.load_s = cluster.at.acknowledged;
+    let mut seconds = Vec::new();
+    while cluster.flush() {
+        seconds.push(pieces(cluster, 1.0, |cluster| !cluster.flush()));
+    }
+    seconds
+}
+
 impl Session {
-    fn new(machine: &Simulated, workload: Workload, method: Method) -> Session {
+    pub(super) fn new(machine: &Simulated, workload: Workload, method: Method) -> Session {
         let cells = workload.cells().into_iter().map(|planned| {
             let mut cell = measured::cell(&workload, &planned, &[], None);
             cell.status = Status::Complete;
@@ -297,7 +323,24 @@ impl Session {
         Session { machine, workload, method, cells, write_backs: Vec::new(), is_warm: false }
     }
 
-    fn load(&self, cell: &Cell) -> Load {
+    pub(super) fn world(&self, cell: &Cell) -> World {
+        World { round_trip_s: cell.cluster.zone_rtt.as_secs_f64(), ..self.machine.world }
+    }
+
+    /// Returns the most bytes that retention leaves in one replica's logs.
+    pub(super) fn retained_bytes(&self, load: &Load) -> f64 {
+        let retention =
+            self.workload.cluster.retention_bytes.map_or(f64::INFINITY, |bytes| bytes as f64);
+        load.partitions * (retention + 2.0 * load.segment_bytes)
+    }
+
+    pub(super) fn record(&mut self, index: usize, trace: &Trace, measured: Measured) {
+        let (planned, repeats, cell) = &mut self.cells[index];
+        trace.add_to(cell, &measured, planned.system == SystemKind::Kafka);
+        repeats.push(measured);
+    }
+
+    pub(super) fn load(&self, cell: &Cell) -> Load {
         let world = &self.machine.world;
         let workload = &self.workload;
         let mut load = Load {
@@ -308,7 +351,7 @@ impl Session {
             record_bytes: cell.record_bytes as f64,
             is_synced: cell.durability != DurabilityMode::PageCache,
             waits_for_all: cell.acks == Acks::All,
-            is_fast: workload.matrix.presets == [Preset::Fast] || self.method.writes_back,
+            is_fast: workload.matrix.presets == [Preset::Fast],
             is_kafka: cell.system == SystemKind::Kafka,
             partitions: cell.partitions.into(),
             segment_bytes: workload.cluster.segment_bytes as f64,
@@ -324,28 +367,32 @@ impl Session {
         load
     }
 
+    /// Returns the seconds after which a `load` at maximum throughput has written all that it may.
+    /// A paced load is never ended that way, so that its plan alone must keep the write cap.
+    fn affordable_s(&self, cell: &Cell, load: Load) -> f64 {
+        let bytes_max = self.method.write_bytes_max.filter(|_| cell.pacing.rate_per_s().is_none());
+        bytes_max.map_or(UNLIMITED, |bytes_max| {
+            let world = self.world(cell);
+            let mut cluster = Cluster::new(&world, load, DriveState::default(), 1.0);
+            pieces(&mut cluster, 1.0, |_| false);
+            write_back(&mut cluster);
+            bytes_max / cluster.drive.written_bytes
+        })
+    }
+
     fn run(&mut self, cell: &Cell) -> Trace {
         let load = self.load(cell);
         let timing = &self.workload.load;
-        let world =
-            &World { round_trip_s: cell.cluster.zone_rtt.as_secs_f64(), ..self.machine.world };
-        let start_s = if self.method.keeps_clusters { 0.05 } else { 0.3 + 20.0 * world.sync_s };
-        self.machine.sleep(Duration::from_secs_f64(if load.is_kafka && !self.is_warm {
-            KAFKA_WARM_UP_S
-        } else {
-            start_s
-        }));
-        // A cluster does not start while its drive hangs.
-        let hang_s = world.hang_left_s(self.machine.state.borrow().drive.now_s);
-        self.machine.sleep(Duration::from_secs_f64(hang_s));
+        let world = &self.world(cell);
+        let start_s = if self.method.keeps_clusters { 0.05 } else { world.start_s() };
+        self.machine.start(if load.is_kafka && !self.is_warm { KAFKA_WARM_UP_S } else { start_s });
         let warmup_s = timing.warmup.as_secs_f64();
-        let records_per_s = load.bytes_per_s / cell.record_bytes as f64;
-        let mut load_s = warmup_s + timing.duration.as_secs_f64();
+        let load_s = (warmup_s + timing.duration.as_secs_f64())
+            .min(self.machine.load_s_max.min(self.affordable_s(cell, load)).max(warmup_s + 0.05));
         let mut backlog_s_max = f64::INFINITY;
         if let Some(cutoff) = self.method.cutoff {
             backlog_s_max =
                 cutoff.under(cell.durability).backlog_max(timing.duration).as_secs_f64();
-            load_s = load_s.min(cutoff.records_max / records_per_s).max(warmup_s + 0.05);
         }
         let mut state = self.machine.state.borrow_mut();
         let mut cluster = Cluster::new(world, load, state.drive, load_s);
@@ -378,20 +425,11 @@ impl Session {
                 .method
                 .cutoff
                 .map_or(0.0, |cutoff| cutoff.under(cell.durability).stall_max.as_secs_f64());
-            let drain_s = if self.method.writes_back {
-                WRITTEN_BACK_DRAIN.as_secs_f64()
-            } else {
-                DRAIN_S.max(stall_s)
-            };
-            seconds.push(pieces(&mut cluster, drain_s, |cluster| {
+            seconds.push(pieces(&mut cluster, DRAIN_S.max(stall_s), |cluster| {
                 cluster.at.consumed > cluster.load_s - 1e-6
             }));
         }
-        cluster.load_s = cluster.at.acknowledged;
-        let mut write_back = Vec::new();
-        while cluster.flush() {
-            write_back.push(pieces(&mut cluster, 1.0, |cluster| !cluster.flush()));
-        }
+        let write_back = write_back(&mut cluster);
         if self.method.keeps_partial {
             let has_spent_credit =
                 seconds.iter().chain(&write_back).flatten().any(|piece| piece.is_out_of_credit);
@@ -405,28 +443,20 @@ impl Session {
         state.drive = cluster.drive;
         drop(state);
 
-        let retention =
-            self.workload.cluster.retention_bytes.map_or(f64::INFINITY, |bytes| bytes as f64);
-        let retained = load.partitions * (retention + 2.0 * load.segment_bytes);
-        self.machine.occupy(world.copies * retained.min(cluster.load_s * load.bytes_per_s));
-        if self.method.stays_warm {
-            // A Kafka cluster that stays up between loads deletes each load's topic, which frees
-            // its space.
+        self.machine.occupy(self.retained_bytes(&load).min(cluster.load_s * load.bytes_per_s));
+        if self.method.stays_warm || self.method.deletes_clusters {
+            // The load's topic or its whole cluster is deleted at once, which frees its space.
             self.machine.state.borrow_mut().occupied_bytes = 0.0;
         }
         let is_timed = self.method.cutoff.is_some() && !load.is_synced;
         let after_s = (cluster.at.time - warmup_s - measured_s).max(0.0);
         self.write_backs.extend(is_timed.then(|| Duration::from_secs_f64(after_s)));
-        let batches_per_s = records_per_s.min(load.partitions / load.linger_s);
         Trace {
-            world: *world,
             times_reads: self.method.times_reads,
-            records_per_s,
-            batches_per_s,
             warmup_s,
-            measured_s,
             seconds,
             write_back: is_timed.then_some(write_back),
+            ..Trace::of(*world, &load, measured_s)
         }
     }
 }
@@ -436,10 +466,8 @@ impl Repeats for Session {
         for index in 0..self.cells.len() {
             let planned = self.cells[index].0;
             let trace = self.run(&planned);
-            let (_, repeats, cell) = &mut self.cells[index];
-            let measured = trace.measured(repeats.len(), planned.record_bytes as u64);
-            trace.add_to(cell, &measured, planned.system == SystemKind::Kafka);
-            repeats.push(measured);
+            let measured = trace.measured(self.cells[index].1.len(), planned.record_bytes as u64);
+            self.record(index, &trace, measured);
         }
         Ok(())
     }

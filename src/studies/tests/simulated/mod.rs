@@ -9,14 +9,16 @@ mod failing_shares;
 mod given_topics;
 mod logs;
 mod machine;
-mod maxima;
 mod mixing;
 mod model;
+mod modes;
 mod observers;
 mod other_work;
 mod running;
 mod scheduler;
 mod shares;
+mod staircase;
+mod surveys;
 mod workloads;
 mod worlds;
 
@@ -34,12 +36,11 @@ use crate::studies::shared::findings::verdict::ModeVerdict;
 use crate::studies::shared::machine::Machine;
 use crate::studies::shared::need::Need;
 use crate::studies::shared::request::{Options, Request, SurveyError};
-use crate::studies::shared::schedule::Step;
 use crate::studies::shared::stored::Survey;
 use crate::studies::shared::system::System;
 use crate::studies::shared::{questions, terminal_summary};
-use crate::studies::survey::preview::preview_on;
-use crate::studies::survey::run_on;
+use crate::studies::survey::setup::{Only, Wishes};
+use crate::studies::{survey, verdict};
 
 /// A simulated machine, and the flags that its user gives.
 #[derive(Clone, Debug)]
@@ -51,10 +52,8 @@ struct Case {
     budget: Duration,
     max_write: Option<u64>,
     settings: BTreeMap<String, String>,
-    /// Whether the steps that follow a verdict run too.
-    is_whole: bool,
-    /// The one step that `--only` names.
-    only: Option<Step>,
+    /// The load and the sides, if there is no `need`.
+    wishes: Wishes,
     /// The user presses Ctrl-C at the first line of progress that contains these words.
     interrupted_at: Option<&'static str>,
     /// The work that the survey finds on the idle disk. The world must model its effect.
@@ -67,7 +66,7 @@ struct Answer {
     /// The lines of progress.
     said: Vec<String>,
     printed: String,
-    /// The verdict on the durability mode that decides the outcome.
+    /// The verdict on the first durability mode.
     mode: ModeVerdict,
 }
 
@@ -77,7 +76,7 @@ impl Case {
             (world.round_trip_s > 0.0).then(|| format!("{:.0}us", 1e6 * world.round_trip_s));
         let settings: BTreeMap<_, _> =
             distance.map(|time| ("zone_rtt".to_owned(), time)).into_iter().collect();
-        let budget = if need.is_some() { super::BUDGET } else { Duration::from_secs(240) };
+        let budget = if need.is_some() { super::BUDGET } else { Duration::from_secs(300) };
         Case {
             seed: 0,
             world,
@@ -86,8 +85,7 @@ impl Case {
             budget,
             max_write: None,
             settings,
-            is_whole: true,
-            only: None,
+            wishes: Wishes::default(),
             interrupted_at: None,
             other_work: Vec::new(),
         }
@@ -118,24 +116,27 @@ impl Case {
         case
     }
 
+    /// Ends a verdict where its search for the highest rate would begin, to save time.
+    fn without_search(self) -> Case {
+        Case { interrupted_at: Some("the highest rate"), ..self }
+    }
+
+    fn only(mut self, part: Only) -> Case {
+        self.wishes.only = vec![part];
+        self
+    }
+
     fn request(&self) -> Request {
-        let system = self.need.as_ref().map(|need| need.system);
         Request {
             directories: vec!["simulated".into()],
             budget: self.budget,
-            steps: match system {
-                _ if self.goal.is_some() => vec![Step::Need],
-                None => self.only.map_or_else(|| Step::within(self.budget), |step| vec![step]),
-                Some(System::Ackmark) if self.is_whole => Step::OF_NEED.into(),
-                Some(System::Ackmark) => Step::FIRST.into(),
-                Some(_) => vec![Step::Need],
-            },
             earlier: None,
             executable: "ackmark".into(),
             options: Options {
                 need: self.need.clone(),
                 goal: self.goal,
                 write_bytes_max: self.max_write,
+                survey: self.wishes.clone(),
                 settings: self.settings.clone(),
                 ..Options::default()
             },
@@ -146,6 +147,10 @@ impl Case {
         let machine = Simulated::new(self.world, self.seed);
         let request = self.request();
         let disks = LocalDisks { directories: &request.directories, disks: vec![machine.disk()] };
+        let preview_on = match self.need {
+            Some(_) => verdict::preview::preview_on,
+            None => survey::preview::preview_on,
+        };
         preview_on(&request, &machine, (&machine.facts()[0], &disks), machine.free_bytes()).unwrap()
     }
 
@@ -157,6 +162,7 @@ impl Case {
         machine.other_work.clone_from(&self.other_work);
         let interrupt = AtomicBool::new(false);
         let said = RefCell::new(Vec::new());
+        let run_on = if self.need.is_some() { verdict::run_on } else { survey::run_on };
         let outcome = run_on(&machine, &request, &interrupt, &|line| {
             said.borrow_mut().push(line.to_owned());
             if self.interrupted_at.is_some_and(|words| line.contains(words)) {
@@ -186,9 +192,7 @@ impl Case {
         // exceed the cap by that factor.
         let cap = if self.world.has_counters { cap } else { cap * self.world.amplification };
         assert!(written <= cap, "wrote {written:.0} of {cap} bytes\n{printed}");
-        let mode = summary.verdict.and_then(|verdict| {
-            verdict.modes.into_iter().find(|mode| verdict.need.is_decided_by(&mode.durability))
-        });
+        let mode = summary.verdict.and_then(|verdict| verdict.modes.into_iter().next());
         Ok(Answer {
             machine,
             survey,

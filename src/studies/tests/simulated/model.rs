@@ -214,6 +214,11 @@ impl World {
             .min(self.write_limit_bytes_per_s)
     }
 
+    /// Returns the seconds that ackmark's brokers take to start.
+    pub(super) fn start_s(&self) -> f64 {
+        0.3 + 20.0 * self.sync_s
+    }
+
     pub(super) fn usable_cpus(&self) -> f64 {
         (self.cpus * (1.0 - self.other_cpu_share)).min(self.cpu_quota)
     }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde_json::json;
 
-use super::model::{FRAMING_BYTES, Piece, REQUEST_BYTES_MAX, SPREAD, World};
+use super::model::{FRAMING_BYTES, Load, Piece, REQUEST_BYTES_MAX, SPREAD, World};
 use super::scheduler;
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::devices::{self, DeviceUse, TimeSeries};
@@ -78,6 +78,21 @@ fn sum(pieces: &[Piece], of: impl Fn(&Piece) -> f64) -> f64 {
 }
 
 impl Trace {
+    /// Begins the trace of `load`, without a warm-up and without any pieces.
+    pub(super) fn of(world: World, load: &Load, measured_s: f64) -> Trace {
+        let records_per_s = load.bytes_per_s / load.record_bytes;
+        Trace {
+            world,
+            times_reads: false,
+            records_per_s,
+            batches_per_s: records_per_s.min(load.partitions / load.linger_s),
+            warmup_s: 0.0,
+            measured_s,
+            seconds: Vec::new(),
+            write_back: None,
+        }
+    }
+
     fn loaded(&self) -> &[Vec<Piece>] {
         &self.seconds[..self.measured_s.ceil() as usize]
     }

@@ -515,7 +515,7 @@ impl Remote for Running {
     fn load(&self, plan: Plan) -> Result<Loaded, DriveError> {
         let Conditions { round_trip_s, quota_bytes_per_s, ref outage_s, .. } = self.conditions;
         let Plan { workload, unbroken, external, .. } = plan;
-        let Some(mut method) = unbroken else {
+        let Some(method) = unbroken else {
             let stop = self.watch_workload(&workload, &external);
             let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
             result.status_reason = stop.as_ref().map(|_| INTERRUPTED.to_owned());
@@ -590,8 +590,8 @@ impl Remote for Running {
             .borrow_mut()
             .push((began_s..self.now_s.get(), model.at.time.min(load_s) * bytes_per_s));
 
-        method.cutoff.as_mut().unwrap().records_max = model.at.time * records_per_s;
-        let machine = Simulated::new(world, 0);
+        let mut machine = Simulated::new(world, 0);
+        machine.load_s_max = model.at.time;
         machine.state.borrow_mut().drive = drive;
         let mut session = machine.open(workload, method)?;
         session.repeat(&AtomicBool::new(false), &|_| {})?;

@@ -10,12 +10,13 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::Case;
+use super::examples::batch_briefly;
 use super::machine::Met;
 use super::model::{Load, REQUEST_BYTES_MAX, UNLIMITED, World};
 use crate::studies::shared::need::{Need, Outcome};
 use crate::studies::shared::request::SurveyError;
 use crate::studies::shared::system::System;
-use crate::studies::tests::{BUDGET, host, plan, unwrapped, verdict};
+use crate::studies::tests::{host, plan, unwrapped, verdict};
 
 pub(super) struct Dice(ChaCha8Rng);
 
@@ -125,8 +126,8 @@ impl Dice {
     }
 
     fn need(&mut self, world: &World) -> Need {
-        let usual = plan(&host(world.cpus as u32, world.bytes_per_s), BUDGET).partitions();
-        Need {
+        let usual = plan(&host(world.cpus as u32, world.bytes_per_s)).default_partitions();
+        let mut need = Need {
             p99_ms: self.perhaps(0.75, 2.0, 2_000.0).map(f64::round),
             partitions: Some(self.perhaps(0.3, 1.0, 100.0).map_or(usual, |count| count as u32)),
             acks: if self.0.random_bool(0.75) { "all" } else { "1" }.to_owned(),
@@ -135,7 +136,10 @@ impl Dice {
             ],
             system: if self.0.random_bool(0.8) { System::Ackmark } else { System::Kafka },
             ..verdict::need(0.0)
-        }
+        };
+        // The verdict sets this too, but `carries` must know the linger beforehand.
+        need.setup.producers.has_java_defaults = need.system == System::Ackmark;
+        need
     }
 }
 
@@ -308,7 +312,7 @@ fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let has_condition = seed % 2 == 1;
     let (case, factor) = if has_condition { draw_with_second_condition(seed) } else { draw(seed) };
-    let mut case = Case { is_whole, ..case };
+    let mut case = if is_whole { case } else { case.without_search() };
     let need = &case.need.clone().unwrap();
     let sound = case.world;
     let fault = Dice::new(seed.rotate_left(32)).fault(&mut case.world, need);
@@ -318,7 +322,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
         Err(SurveyError::Room(_)) => None,
         answer => Some(answer.unwrap()),
     };
-    let follow = |flags: &str| run(&Case { is_whole: false, ..case.with(flags) });
+    let follow = |flags: &str| run(&case.with(flags).without_search());
     let mut counts: Vec<_> = (distance > 0.25).then_some(Count::FarFromLimit).into_iter().collect();
     let Some(mut answer) = run(&case) else {
         return [counts, vec![Count::RefusedForRoom]].concat();
@@ -431,7 +435,7 @@ pub(super) fn tally<C: Debug + Ord + Send>(
 }
 
 /// Checks the verdicts on the machines drawn from `seeds`. On one machine in every `whole_every`,
-/// the survey also runs the steps that follow the verdict.
+/// the verdict also searches for the highest rate.
 ///
 /// Returns the fraction of the unsustainable loads that got the outcome HOLDS, including those
 /// whose summary listed the cause as untested.
@@ -466,7 +470,7 @@ fn verdicts_on_drawn_worlds_are_right_and_decided_and_their_advice_is_enough() {
 fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
     for (seed, flags) in [(7_002_447, "--budget 3m"), (7_004_051, "--budget 30m --max-write 495GB")]
     {
-        let (case, _) = draw_with(seed, &mut |_, _| {});
+        let (case, _) = draw_with(seed, &mut |_, need| batch_briefly(need));
         let answer = case.with(flags).run().unwrap();
         let cap = answer.survey.record.write_cap.unwrap().bytes;
         assert!((cap / 2.0..cap).contains(&answer.machine.state.borrow().drive.written_bytes));
