@@ -452,8 +452,10 @@ fn nodes_serve_only_the_run_s_machines_and_those_that_the_host_file_adds() {
 fn a_survey_measures_the_hosts_and_not_the_driver_s_machine() {
     let Some(lab) = Lab::build("survey") else { return };
     crate::survey::write_earlier(&lab.path("survey.json"));
-    let flags = "survey --only throughput,light --durability page-cache --rates-from . --budget 50s";
-    let (output, said) = crate::survey::first_round(lab.ackmark(&flags.split(' ').collect::<Vec<_>>()));
+    let flags =
+        "survey --only throughput,light --durability page-cache --rates-from . --budget 50s";
+    let (output, said) =
+        crate::survey::first_round(lab.ackmark(&flags.split(' ').collect::<Vec<_>>()));
     // On a slow machine, the first round is the only one.
     assert!(matches!(output.status.code(), Some(0 | 130)), "{said:?}");
     let screen = String::from_utf8_lossy(&output.stdout);

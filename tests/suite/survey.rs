@@ -123,9 +123,13 @@ fn a_staircase_gives_curves_that_are_drawn_compared_and_gated() {
     assert!(compared.status.success(), "{compared:?}");
     for page in [fs::read(folder.join("survey.html")).unwrap(), compared.stdout] {
         let page = String::from_utf8(page).unwrap();
-        for words in
-            ["<h2>Latency against throughput", "p50 of acks=1", "p50 of acks=all", " (maximum ", "<svg"]
-        {
+        for words in [
+            "<h2>Latency against throughput",
+            "p50 of acks=1",
+            "p50 of acks=all",
+            " (maximum ",
+            "<svg",
+        ] {
             assert!(page.contains(words), "{words}");
         }
     }
@@ -359,9 +363,11 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
 #[test]
 fn the_default_budget_is_five_minutes_except_for_a_search() {
     let root = tempfile::tempdir().unwrap();
-    for (flags, words) in
-        [("--only=throughput", "takes 5m"), ("--need=1MB/s", "up to 5m"), ("--need=max", "up to 10m")]
-    {
+    for (flags, words) in [
+        ("--only=throughput", "takes 5m"),
+        ("--need=1MB/s", "up to 5m"),
+        ("--need=max", "up to 10m"),
+    ] {
         let output = ackmark(&["survey", root.path().to_str().unwrap(), "--dry-run", flags]);
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
     }

@@ -318,7 +318,6 @@ impl IsrCostArguments {
         Ok(Request {
             directories,
             budget: self.budget.unwrap_or_else(|| self.default_budget()),
-            steps: Vec::new(),
             earlier: None,
             executable: run::executable()?,
             options,

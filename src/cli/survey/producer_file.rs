@@ -233,8 +233,10 @@ impl ProducerFile {
             }
         }
         self.limit_batch(&mut producers.batch_bytes);
-        producers.ignores_keys =
-            self.settings.iter().any(|(name, setting)| unmodelled::ignores_keys(name, &setting.value));
+        producers.ignores_keys = self
+            .settings
+            .iter()
+            .any(|(name, setting)| unmodelled::ignores_keys(name, &setting.value));
         self.report_unapplied_keys(producers, *has_partitioner);
         self.report_unread();
         if self.has_foreign_keys {

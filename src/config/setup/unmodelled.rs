@@ -117,9 +117,7 @@ pub(crate) fn effect(
         _ if key.starts_with("partitioner") && has_partitioner => {
             Effect::Note("--set partitioner overrides it")
         }
-        _ if ignores_keys(key, value) => {
-            Effect::Note("the test's records have no keys")
-        }
+        _ if ignores_keys(key, value) => Effect::Note("the test's records have no keys"),
         _ if key.starts_with("partitioner") => Effect::Difference {
             instead: "the test uses the client's default partitioner",
             remedy: "choose the nearest one, as in --set partitioner=key-random",

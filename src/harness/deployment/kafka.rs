@@ -241,7 +241,8 @@ impl Nodes<'_> {
         own: &[(&str, String)],
     ) -> Result<PathBuf, ClusterError> {
         let data_dir = self.data_dir(name);
-        let node = [("node.id", id.to_string()), ("log.dirs", escaped(&data_dir.to_string_lossy()))];
+        let node =
+            [("node.id", id.to_string()), ("log.dirs", escaped(&data_dir.to_string_lossy()))];
         let mut shared = self.shared();
         // Drop a property of `SHARED` if the node's own properties, which include
         // `cluster.kafka_properties`, set it too. That lets a user give it a value that Kafka

@@ -241,7 +241,7 @@ impl PlannedVerdict {
         }
         let workloads: Vec<_> = result
             .as_ref()
-            .map(|_| (Part::Need.name_in(&self.record), self.text))
+            .map(|_| (Part::Need.name_in(&self.record).to_owned(), self.text))
             .into_iter()
             .collect();
         let survey = Survey { record: self.record, results: result.into_iter().collect() };

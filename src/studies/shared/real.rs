@@ -7,7 +7,6 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-
 use super::machine::{Machine, Result, Work};
 use super::probes::ALL_REPLICAS;
 use super::request::{Request, SurveyError};

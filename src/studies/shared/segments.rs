@@ -3,9 +3,9 @@
 //! A larger segment makes a roll more expensive, so a run uses the segment size that the user would
 //! have. If disk space is short, retention is cut before the segment size.
 
-use super::{cost, settings};
 use super::stored::Record;
 use super::system::System;
+use super::{cost, settings};
 use crate::analysis::results::schema::RunResult;
 use crate::config::setup::brokers::{PROPERTIES_KEY, SEGMENT_PROPERTY, property};
 
@@ -42,7 +42,8 @@ pub(crate) fn bytes_of(result: &RunResult) -> Option<u64> {
 
 /// Returns the free space that `logs` logs need in order to keep the user's segment size.
 pub(crate) fn free_bytes_needed(record: &Record, logs: u32) -> f64 {
-    let log_bytes = (SPARE_SEGMENTS + OVERDUE_SEGMENTS) as f64 * (wanted_bytes(record) + MIB) as f64;
+    let log_bytes =
+        (SPARE_SEGMENTS + OVERDUE_SEGMENTS) as f64 * (wanted_bytes(record) + MIB) as f64;
     cost::free_bytes_for(f64::from(logs) * log_bytes)
 }
 

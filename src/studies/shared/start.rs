@@ -122,7 +122,10 @@ impl<'a> Start<'a> {
         );
         let facts = std::slice::from_ref(facts);
         let host = sizing::describe(facts, free_bytes, &drive);
-        Ok((Start::new(request, probes, (host, drive), (devices, cap_bytes), String::new()), sentence))
+        Ok((
+            Start::new(request, probes, (host, drive), (devices, cap_bytes), String::new()),
+            sentence,
+        ))
     }
 
     fn new(

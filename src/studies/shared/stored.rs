@@ -313,7 +313,11 @@ impl Record {
 
     pub(crate) fn record_bytes(&self) -> u32 {
         let of_survey = self.experiment.as_ref().map(|experiment| experiment.record_bytes);
-        self.need.as_ref().map(|need| need.record_bytes).or(of_survey).unwrap_or(RECORD_BYTES as u32)
+        self.need
+            .as_ref()
+            .map(|need| need.record_bytes)
+            .or(of_survey)
+            .unwrap_or(RECORD_BYTES as u32)
     }
 
     pub(crate) fn megabytes(&self, records: f64) -> f64 {

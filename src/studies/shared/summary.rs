@@ -184,7 +184,8 @@ impl Table {
         for Row { label, entries } in &mut self.rows {
             entries.resize(self.columns.len(), Entry::Missing);
             for (column, entry) in self.columns.iter().zip(entries) {
-                if let (true, Some(known)) = (entry.is_missing(), other.entry(label, &column.heading))
+                if let (true, Some(known)) =
+                    (entry.is_missing(), other.entry(label, &column.heading))
                 {
                     *entry = known.clone();
                 }
@@ -194,13 +195,14 @@ impl Table {
 
     /// Converts the table to a report block, leaving out the columns that have no entry.
     pub(crate) fn block(&self) -> Block {
-        let is_filled =
-            |column: &usize| self.rows.iter().any(|row| !row.at(*column).is_missing());
+        let is_filled = |column: &usize| self.rows.iter().any(|row| !row.at(*column).is_missing());
         let columns: Vec<_> = (0..self.columns.len()).filter(is_filled).collect();
         let headings: Vec<_> =
             columns.iter().map(|column| self.columns[*column].heading.as_str()).collect();
-        let mut table =
-            document::Table::new(&[""]).words(&headings).titled(&self.title).with_id(self.id.as_str());
+        let mut table = document::Table::new(&[""])
+            .words(&headings)
+            .titled(&self.title)
+            .with_id(self.id.as_str());
         for row in &self.rows {
             let entries = columns.iter().map(|&column| {
                 let entry = row.at(column);

@@ -30,12 +30,14 @@ pub(crate) fn section(surveys: &[Labelled<'_>]) -> Option<Block> {
     let all = series(surveys);
     let loads = all.iter().flat_map(|own| &own.curve.points).map(|point| point.rate_bytes_per_s);
     let maxima = all.iter().filter_map(|own| Some(own.curve.maximum_bytes_per_s?.value));
-    let (lowest, highest) = (loads.clone().reduce(f64::min)?, loads.chain(maxima).reduce(f64::max)?);
+    let (lowest, highest) =
+        (loads.clone().reduce(f64::min)?, loads.chain(maxima).reduce(f64::max)?);
     let x = Axis::load(lowest / 1e6, highest / 1e6);
     let mut pictures = Vec::new();
     let percentiles: [Percentile; 2] = [("p50", |own| Some(own.p50_ms)), ("p99", |own| own.p99_ms)];
     for percentile in percentiles {
-        pictures.extend(BOTH_ACKS.into_iter().filter_map(|acks| by_load(&all, &x, percentile, acks)));
+        pictures
+            .extend(BOTH_ACKS.into_iter().filter_map(|acks| by_load(&all, &x, percentile, acks)));
     }
     let loads = surveys[0].1.common_loads();
     let is_shared = |load: &&f64| surveys.iter().all(|(_, own)| own.common_loads().contains(*load));
@@ -102,7 +104,8 @@ fn by_load(all: &[Series<'_>], x: &Axis, (name, of): Percentile, acks: Acks) -> 
 fn by_percentile(all: &[Series<'_>], load: f64, acks: Acks) -> Option<Picture> {
     let line = |own: &Series<'_>| Some(own.line(own.curve.at(load)?.percentiles.clone()));
     let both: Vec<Curve> = all.iter().filter_map(line).collect();
-    let lines: Vec<Curve> = all.iter().filter(|own| own.curve.acks == acks).filter_map(line).collect();
+    let lines: Vec<Curve> =
+        all.iter().filter(|own| own.curve.acks == acks).filter_map(line).collect();
     let share = |nines: f64| nines / f64::from(NINES);
     let named = [(2_f64.log10(), "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9")];
     let ticks = named.map(|(nines, label)| Tick { at: share(nines), label: label.to_owned() });

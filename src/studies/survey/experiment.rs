@@ -53,6 +53,16 @@ pub(crate) struct Held {
     pub(crate) write_back_s: f64,
 }
 
+impl Experiment {
+    /// Returns whether a side's maxima were too short to fill the two segments of each log after
+    /// which retention begins.
+    pub(super) fn misses_retention(&self) -> bool {
+        let bytes_min = 2.0 * self.segment_bytes as f64 * f64::from(self.partitions);
+        let most = |side: &Side| side.maxima.iter().map(|held| held.bytes).reduce(f64::max);
+        self.sides.iter().filter_map(most).any(|bytes| bytes < bytes_min)
+    }
+}
+
 impl Held {
     pub(crate) fn bytes_per_s(&self) -> f64 {
         self.bytes / self.seconds

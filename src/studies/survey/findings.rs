@@ -153,7 +153,11 @@ impl Bounded {
 
     /// Applies the increasing function `change` to the value and to its interval.
     pub(crate) fn map(self, change: impl Fn(f64) -> f64) -> Bounded {
-        Bounded { value: change(self.value), low: self.low.map(&change), high: self.high.map(&change) }
+        Bounded {
+            value: change(self.value),
+            low: self.low.map(&change),
+            high: self.high.map(&change),
+        }
     }
 
     pub(super) fn estimate(self, rounds: usize) -> Estimate {

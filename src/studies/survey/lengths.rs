@@ -89,7 +89,8 @@ impl Lengths {
         let each = Cost { bytes: each.bytes.min(room.round_bytes_max), ..each };
         let Cost { seconds, bytes } = sides.iter().fold(each, |left, side| left.less(side.fixed));
         let seconds = seconds - count * STEP_OVERHEAD_S;
-        let step_bytes = |lengths: &Lengths| steps().map(|s| s.bytes(lengths.of_step(s))).sum::<f64>();
+        let step_bytes =
+            |lengths: &Lengths| steps().map(|s| s.bytes(lengths.of_step(s))).sum::<f64>();
         let with_hold = |hold_s: f64, step_bytes: f64| {
             let step_s = ((seconds - holds * hold_s) / count.max(1.0)).min(STEP_S.most);
             Lengths { hold_s, step_s, step_bytes }
@@ -116,7 +117,11 @@ impl Lengths {
     }
 
     /// Returns the lengths of the next of `rounds` further rounds, and how many of those fit.
-    pub(super) fn of_next(sides: &[Expected], room: Room, rounds: usize) -> Option<(usize, Lengths)> {
+    pub(super) fn of_next(
+        sides: &[Expected],
+        room: Room,
+        rounds: usize,
+    ) -> Option<(usize, Lengths)> {
         (1..=rounds).rev().find_map(|rounds| Some((rounds, Lengths::fit(sides, room, rounds)?)))
     }
 
@@ -163,7 +168,8 @@ mod tests {
     /// Returns four sides that saturate a disk of `disk_bytes_per_s`, with five steps each.
     fn sides(disk_bytes_per_s: f64) -> Vec<Expected> {
         let maximum_bytes_per_s = disk_bytes_per_s / 3.0;
-        let loads = [1e6].into_iter().chain([0.05, 0.12, 0.25, 0.5].map(|f| f * maximum_bytes_per_s));
+        let loads =
+            [1e6].into_iter().chain([0.05, 0.12, 0.25, 0.5].map(|f| f * maximum_bytes_per_s));
         let step = |bytes_per_s| Step { bytes_per_s, written_per_s: 3.0 * bytes_per_s };
         let fixed = Cost { seconds: 1.5, bytes: 0.0 };
         let steps = loads.map(step).collect();
@@ -177,7 +183,8 @@ mod tests {
     fn cost(sides: &[Expected], (rounds, lengths): (usize, Lengths)) -> Cost {
         let mut round = Cost::default();
         for side in sides {
-            let bytes = HEADROOM * side.maximum_bytes_per_s * side.written_per_byte * lengths.hold_s;
+            let bytes =
+                HEADROOM * side.maximum_bytes_per_s * side.written_per_byte * lengths.hold_s;
             round = round.plus(side.fixed).plus(Cost { seconds: lengths.hold_s, bytes });
             for step in &side.steps {
                 let seconds = lengths.of_step(step);

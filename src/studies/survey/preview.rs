@@ -90,10 +90,13 @@ fn staircases(runner: &mut Runner<'_>) -> Result<Vec<String>> {
     };
     let mut lines = vec![format!("{} of:", counted(rounds, "round"))];
     for side in &runner.experiment.sides {
-        let loads: Vec<_> = side.loads_bytes_per_s.iter().map(|load| (load / 1e6).to_string()).collect();
-        let steps = (!loads.is_empty())
-            .then(|| format!("{} MB/s for up to {} s each", listed(&loads), number(lengths.step_s)));
-        let top = (lengths.hold_s > 0.0).then(|| format!("the maximum for {} s", number(lengths.hold_s)));
+        let loads: Vec<_> =
+            side.loads_bytes_per_s.iter().map(|load| (load / 1e6).to_string()).collect();
+        let steps = (!loads.is_empty()).then(|| {
+            format!("{} MB/s for up to {} s each", listed(&loads), number(lengths.step_s))
+        });
+        let top =
+            (lengths.hold_s > 0.0).then(|| format!("the maximum for {} s", number(lengths.hold_s)));
         let parts: Vec<_> = steps.into_iter().chain(top).collect();
         lines.push(format!("{}: {}", side.label(), parts.join(", then ")));
     }

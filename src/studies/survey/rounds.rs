@@ -35,6 +35,8 @@ use crate::studies::shared::workloads::{BLOCK_BYTES, mode_named};
 /// The length of a pilot, and the shortest budget that has time for the pilots.
 const PILOT: Duration = Duration::from_millis(1_500);
 const PILOT_BUDGET_MIN: Duration = Duration::from_secs(60);
+/// The seconds of a maximum for which a pilot's segments are sized.
+const USUAL_HOLD_S: f64 = 5.0;
 /// The fraction of the write cap that one pilot may write.
 const PILOT_BYTES_FRACTION: f64 = 0.01;
 /// Without a pilot, the steps are chosen for this fraction of the guessed maximum, since a step
@@ -43,8 +45,11 @@ const GUESS_FRACTION: f64 = 0.5;
 /// The seconds for starting and stopping a cluster, until that has been timed. Fitted on a virtual
 /// disk.
 const CLUSTER_S: f64 = 0.7;
-/// The seconds of each round that are kept for a probe of the disk.
+/// The most rounds after which the disk's speed is probed again, and the seconds that each probe
+/// takes. The probes get at most `PROBES_FRACTION` of what is left.
+const PROBES_MAX: usize = 6;
 const PROBE_S: f64 = 0.6;
+const PROBES_FRACTION: f64 = 0.06;
 /// The fraction of a staircase's time for which it may first wait for the stalls that the previous
 /// one's deleted files cause.
 const COOL_DOWN_FRACTION: f64 = 0.16;
@@ -139,7 +144,11 @@ impl<'a> Runner<'a> {
     }
 
     pub(super) fn cost(&self) -> String {
-        format!("This takes {} and {}.", show_duration(self.request.budget), self.start.write_bound())
+        format!(
+            "This takes {} and {}.",
+            show_duration(self.request.budget),
+            self.start.write_bound()
+        )
     }
 
     pub(super) fn has_pilot(&self) -> bool {
@@ -177,7 +186,10 @@ impl<'a> Runner<'a> {
                 let table = Findings::of(&survey).map(|found| summary::table(&found).into());
                 (self.say)(&document::text(table.as_slice(), document::WIDTH));
             }
-            self.start.watch_drive(self.written_bytes(), self.left().bytes)?;
+            let is_due = self.experiment.rounds.is_multiple_of(rounds.div_ceil(PROBES_MAX));
+            if is_due && self.left().seconds > 0.0 {
+                self.start.watch_drive(self.written_bytes(), self.left().bytes)?;
+            }
             let record = &mut self.start.record;
             record.disk_bytes_per_s.extend(record.drive.probes.last().map(|last| last.bytes_per_s));
         }
@@ -185,12 +197,16 @@ impl<'a> Runner<'a> {
             let text = "--budget or --max-write allowed fewer than three rounds";
             self.start.record.note(Warning::new(Severity::Distortion, text));
         }
+        if self.experiment.misses_retention() {
+            let text = "some maxima ended before retention began: raise --budget or --max-write";
+            self.start.record.note(Warning::new(Severity::Omission, text));
+        }
         Ok(())
     }
 
     fn pilot(&mut self, index: usize) -> Result<()> {
         let guessed_bytes = self.expected[index].maximum_bytes_per_s * PILOT.as_secs_f64();
-        self.choose_segments(guessed_bytes / PILOT.as_secs_f64() * 5.0);
+        self.choose_segments(self.expected[index].maximum_bytes_per_s * USUAL_HOLD_S);
         let workload = self.builder().maximum(&self.experiment.sides[index])?.workload;
         let room = setup::bytes_within_space(&self.start, &self.experiment);
         let bytes = room.min(PILOT_BYTES_FRACTION * self.start.cap_bytes);
@@ -200,7 +216,8 @@ impl<'a> Runner<'a> {
         if self.is_interrupted() || expected.fixed.bytes > self.left().bytes / 20.0 {
             return Ok(());
         }
-        let mut stairs = self.machine().staircase(Workloads { steps: None, top: Some(workload) })?;
+        let mut stairs =
+            self.machine().staircase(Workloads { steps: None, top: Some(workload) })?;
         let began = self.machine().elapsed();
         let fixed_bytes = self.expected[index].fixed.bytes;
         let held = self.hold(&mut *stairs, index, (PILOT, bytes), fixed_bytes, self.interrupt);
@@ -244,13 +261,14 @@ impl<'a> Runner<'a> {
         let (room, wanted) = (self.room(ROUNDS_MIN), self.expected.clone());
         let Some((rounds, lengths)) = lengths::plan(&mut self.expected, room) else {
             let in_time = Room { left: Cost { bytes: f64::MAX, ..room.left }, ..room };
-            let enough = (1..40).map(|doublings| self.start.cap_bytes * 2_f64.powi(doublings)).find(
-                |bytes| {
+            let enough = (1..40)
+                .map(|doublings| self.start.cap_bytes * 2_f64.powi(doublings))
+                .find(|bytes| {
                     let left = Cost { bytes: bytes / 2.0, ..in_time.left };
                     lengths::plan(&mut wanted.clone(), Room { left, ..room }).is_some()
-                },
-            );
-            return enough.map_or(Ok(None), |bytes| Err(SurveyError::Wear(self.start.cap_bytes, bytes)));
+                });
+            return enough
+                .map_or(Ok(None), |bytes| Err(SurveyError::Wear(self.start.cap_bytes, bytes)));
         };
         for (side, expected) in self.experiment.sides.iter_mut().zip(&self.expected) {
             side.loads_bytes_per_s = expected.steps.iter().map(|step| step.bytes_per_s).collect();
@@ -269,9 +287,10 @@ impl<'a> Runner<'a> {
     /// Sets the segments for a maximum of `bytes`, unless the user or `--rates-from` gives them.
     pub(super) fn choose_segments(&mut self, bytes: f64) {
         let earlier = setup::earlier(self.request).map(|earlier| earlier.segment_bytes);
-        self.experiment.segment_bytes = settings::size(&self.request.options.settings, "segment_bytes")
-            .or(earlier)
-            .unwrap_or_else(|| setup::segment_bytes(&self.start, &self.experiment, bytes));
+        self.experiment.segment_bytes =
+            settings::size(&self.request.options.settings, "segment_bytes")
+                .or(earlier)
+                .unwrap_or_else(|| setup::segment_bytes(&self.start, &self.experiment, bytes));
     }
 
     /// Returns the lengths of the next round, and how many of the `rounds` are still to come.
@@ -284,11 +303,17 @@ impl<'a> Runner<'a> {
     /// Returns what is left for `rounds` further rounds.
     fn room(&self, rounds: usize) -> Room {
         let wishes = &self.request.options.survey;
-        let whole = Cost { seconds: self.request.budget.as_secs_f64(), bytes: self.start.cap_bytes };
+        let whole =
+            Cost { seconds: self.request.budget.as_secs_f64(), bytes: self.start.cap_bytes };
         let for_steady = whole.times(if wishes.has(Only::Steady) { STEADY_FRACTION } else { 0.0 });
         let at_most = self.start.probe_bytes();
-        let probe_bytes = at_most.min(PROBE_S * f64::from(REPLICAS) * self.start.host.disk_bytes_per_s);
-        let probes = Cost { seconds: PROBE_S, bytes: probe_bytes }.times(rounds as f64);
+        let probe_bytes =
+            at_most.min(PROBE_S * f64::from(REPLICAS) * self.start.host.disk_bytes_per_s);
+        let wanted =
+            Cost { seconds: PROBE_S, bytes: probe_bytes }.times(rounds.min(PROBES_MAX) as f64);
+        let most = self.left().times(PROBES_FRACTION);
+        let probes =
+            Cost { seconds: wanted.seconds.min(most.seconds), bytes: wanted.bytes.min(most.bytes) };
         let climb_bytes = setup::bytes_within_space(&self.start, &self.experiment);
         Room {
             left: self.left().less(for_steady).less(probes),
@@ -329,7 +354,11 @@ impl<'a> Runner<'a> {
             return Ok(false);
         }
         self.stairs.iter_mut().for_each(|stairs| stairs.keep_round());
-        self.experiment.sides.iter_mut().zip(maxima).for_each(|(side, held)| side.maxima.extend(held));
+        self.experiment
+            .sides
+            .iter_mut()
+            .zip(maxima)
+            .for_each(|(side, held)| side.maxima.extend(held));
         self.experiment.rounds += 1;
         self.lengths = Some(lengths);
         Ok(true)
@@ -415,7 +444,13 @@ impl<'a> Runner<'a> {
     }
 
     /// Adds the estimated writes of `loads`, which ran `scale` times as long as they were measured.
-    fn estimate(&mut self, side: usize, loads: &[Loaded], scale: f64, fixed_bytes: f64) -> Result<()> {
+    fn estimate(
+        &mut self,
+        side: usize,
+        loads: &[Loaded],
+        scale: f64,
+        fixed_bytes: f64,
+    ) -> Result<()> {
         let footprint = footprint(&self.builder().maximum(&self.experiment.sides[side])?.workload);
         let bytes = |load: &Loaded| footprint.bytes(load.batch_bytes as f64, load.batches as f64);
         self.estimated_bytes +=

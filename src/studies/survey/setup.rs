@@ -117,7 +117,13 @@ pub(super) fn experiment(request: &Request, start: &mut Start<'_>) -> Result<Exp
     }
     let mut fitting = Vec::new();
     for side in &experiment.sides {
-        let workload = Builder::new(request, start, &experiment).maximum(side)?.workload;
+        let builder = Builder::new(request, start, &experiment);
+        if wishes.has_staircase() && wishes.only != [Only::Throughput] {
+            // Refuse the user's settings now if they do not suit a step.
+            let loads_bytes_per_s = vec![100.0 * f64::from(wishes.record_bytes)];
+            builder.steps(&Side { loads_bytes_per_s, ..side.clone() })?;
+        }
+        let workload = builder.maximum(side)?.workload;
         match check(start, &workload) {
             Ok(()) => fitting.push(side.clone()),
             // Only the tuned side can lack room by itself, for its journals.
@@ -209,7 +215,11 @@ pub(super) fn segment_bytes(start: &Start<'_>, experiment: &Experiment, maximum_
 }
 
 /// Returns the most bytes that the logs of one staircase take on the fullest disk.
-pub(super) fn occupied_bytes(start: &Start<'_>, experiment: &Experiment, segment_bytes: u64) -> f64 {
+pub(super) fn occupied_bytes(
+    start: &Start<'_>,
+    experiment: &Experiment,
+    segment_bytes: u64,
+) -> f64 {
     let logs = f64::from(REPLICAS * experiment.partitions);
     on_fullest_disk(start, logs * SEGMENTS_PER_LOG as f64 * segment_bytes as f64)
 }

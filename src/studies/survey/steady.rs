@@ -58,7 +58,8 @@ pub(super) fn length_s(runner: &Runner<'_>) -> (f64, bool) {
 pub(super) fn run(runner: &mut Runner<'_>) -> Result<Option<(RunResult, String)>> {
     let side = runner.experiment.sides[side_of(&runner.experiment.sides)].clone();
     let mode = mode_named(&side.durability).filter(|mode| mode.is_synced());
-    if let Some(mode) = mode.filter(|mode| runner.start.record.drive.synced_speed(*mode).is_none()) {
+    if let Some(mode) = mode.filter(|mode| runner.start.record.drive.synced_speed(*mode).is_none())
+    {
         runner.start.probe_synced(mode, runner.left().bytes)?;
     }
     if runner.experiment.rounds == 0 {
@@ -73,7 +74,8 @@ pub(super) fn run(runner: &mut Runner<'_>) -> Result<Option<(RunResult, String)>
     let space = setup::bytes_within_space(&runner.start, &runner.experiment);
     let write_bytes_max = Some(runner.left().bytes.min(space));
     let machine = runner.machine();
-    let mut session = machine.open(file.workload, Method { write_bytes_max, ..Method::default() })?;
+    let mut session =
+        machine.open(file.workload, Method { write_bytes_max, ..Method::default() })?;
     runner.announce("steady state");
     let repeated = session.repeat(runner.interrupt, runner.say);
     let mut result = session.result();

@@ -24,7 +24,8 @@ pub(crate) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     let tested = format!("{}: {}", lines::brokers(survey), load(survey, findings));
     let mut all = vec![("Tested", Some(tested))];
     let sides = &findings.experiment.sides;
-    let is_synced = |side: usize| mode_named(&sides[side].durability).is_some_and(|m| m.is_synced());
+    let is_synced =
+        |side: usize| mode_named(&sides[side].durability).is_some_and(|m| m.is_synced());
     let synced = findings.bottlenecks.iter().find(|own| is_synced(own.side));
     match synced.or(findings.bottlenecks.first()) {
         Some(own) => {
@@ -68,7 +69,11 @@ fn added_latency(findings: &Findings) -> Option<String> {
     let of = |acks: Acks, names_loads: bool| {
         let at = |rate_bytes_per_s: f64| {
             let added = findings.difference(1, Aspect::AddedP50 { acks, rate_bytes_per_s })?;
-            let load = if names_loads { format!(" at {}", megabytes(rate_bytes_per_s)) } else { String::new() };
+            let load = if names_loads {
+                format!(" at {}", megabytes(rate_bytes_per_s))
+            } else {
+                String::new()
+            };
             Some(format!("{}{load}", quantity(added, number, " ms")))
         };
         let each: Option<Vec<String>> = ends(findings).into_iter().map(at).collect();
@@ -87,7 +92,11 @@ fn added_latency(findings: &Findings) -> Option<String> {
 fn maxima(findings: &Findings) -> Option<String> {
     let change = |side: usize| {
         let percent = findings.difference(side, Aspect::Maximum)?;
-        let from = if side == 1 { format!("from {} ", findings.label(0)) } else { "from there ".to_owned() };
+        let from = if side == 1 {
+            format!("from {} ", findings.label(0))
+        } else {
+            "from there ".to_owned()
+        };
         Some(format!("by {} {from}to {}", quantity(percent, signed, " %"), findings.label(side)))
     };
     let changes: Vec<String> = (1..findings.experiment.sides.len()).filter_map(change).collect();
@@ -133,7 +142,8 @@ pub(crate) fn table(findings: &Findings) -> Table {
     let labels: Vec<String> = sides.clone().map(|side| findings.label(side)).collect();
     let loads = ends(findings);
     let corner = if loads.is_empty() { "" } else { "p50 / p99, ms" };
-    let mut table = Table::new(&[corner]).numbers(&labels.iter().map(String::as_str).collect::<Vec<_>>());
+    let mut table =
+        Table::new(&[corner]).numbers(&labels.iter().map(String::as_str).collect::<Vec<_>>());
     let mut push = |label: String, entry: &dyn Fn(usize) -> Option<String>| {
         let entries: Vec<Option<String>> = sides.clone().map(entry).collect();
         if entries.iter().any(Option::is_some) {
@@ -181,7 +191,10 @@ pub(crate) fn load(survey: &Survey, findings: &Findings) -> String {
     let held: Vec<f64> =
         experiment.sides.iter().flat_map(|side| &side.maxima).map(|held| held.seconds).collect();
     let held = (!held.is_empty()).then(|| {
-        format!(", which held each maximum for {} s", number(held.iter().sum::<f64>() / held.len() as f64))
+        format!(
+            ", which held each maximum for {} s",
+            number(held.iter().sum::<f64>() / held.len() as f64)
+        )
     });
     let rounds = match experiment.rounds {
         0 => return parts.join(", "),

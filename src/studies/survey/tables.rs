@@ -14,13 +14,18 @@ pub(crate) fn sections(survey: &Survey, findings: &Findings) -> Vec<Section> {
         tables.retain(|table| !table.is_empty());
         Section { question: question.into(), answers, tables, method: String::new() }
     };
-    let speeds = drive::speeds(&survey.record).map(|words| format!("Without brokers, the disk {words}."));
+    let speeds =
+        drive::speeds(&survey.record).map(|words| format!("Without brokers, the disk {words}."));
     let doubt = findings.steady.as_ref().and_then(|steady| steady.doubt.as_ref());
     let doubt = doubt.map(|reasons| format!("The long run was not steady: {reasons}."));
     let answers = speeds.into_iter().chain(drive::slowdown(&survey.record)).chain(doubt).collect();
     vec![
         section("How does the latency rise with the load?", Vec::new(), vec![latency(findings)]),
-        section("What is the maximum throughput?", answers, vec![maxima(findings), steady(findings)]),
+        section(
+            "What is the maximum throughput?",
+            answers,
+            vec![maxima(findings), steady(findings)],
+        ),
         section("How do the sides differ?", Vec::new(), vec![differences(findings)]),
     ]
 }
@@ -82,7 +87,8 @@ fn steady(findings: &Findings) -> Table {
 
 fn differences(findings: &Findings) -> Table {
     let rows = findings.differences.iter().map(|own| {
-        let sides = format!("{} against {}", findings.label(own.side), findings.label(own.side - 1));
+        let sides =
+            format!("{} against {}", findings.label(own.side), findings.label(own.side - 1));
         let (what, amount) = match own.aspect {
             Aspect::AddedP50 { acks, rate_bytes_per_s } => (
                 format!("p50 of acks={acks} at {}", megabytes(rate_bytes_per_s)),

@@ -73,10 +73,7 @@ fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
     };
     assert_says(
         &with_speeds([50e6, 20e6, 50e6]),
-        &[
-            "Slow sdb (broker 2): 20 MB/s",
-            "at worst 20 MB/s unsynced; one sync takes 1.0 ms",
-        ],
+        &["Slow sdb (broker 2): 20 MB/s", "at worst 20 MB/s unsynced; one sync takes 1.0 ms"],
     );
     assert!(!printed_summary(&with_speeds([50e6, 100e6, 50e6])).contains("Slow"));
 }

@@ -92,7 +92,10 @@ fn every_plan_gives_valid_workloads_with_the_users_settings() {
             let workload = workload.unwrap_or_else(|error| panic!("{error}\n{text}"));
             assert_eq!((workload.cluster.replication_factor, workload.cluster.min_isr), (3, 2));
             assert_eq!(workload.matrix.commit_delays, [Duration::from_millis(5)]);
-            assert!(text.contains("poisson") && workload.cluster.retention_bytes.is_some(), "{text}");
+            assert!(
+                text.contains("poisson") && workload.cluster.retention_bytes.is_some(),
+                "{text}"
+            );
             assert!(text.contains(&format!("shards = \"{}\"", plan.shards)), "{text}");
         }
     }

@@ -49,13 +49,14 @@ impl Runner<'_> {
         let (verdict, survey) = (self.judge(), self.so_far().survey);
         let failed = verdict.modes.iter().find(|mode| mode.asks_for_control())?;
         let mode = mode_named(&failed.durability).filter(|mode| mode.is_synced())?;
-        let has_journal =
-            survey.cells(Part::Need).iter().any(|cell| {
-                cell.factors.durability == failed.durability && rolls::has_journal(cell)
-            });
+        let has_journal = survey
+            .cells(Part::Need)
+            .iter()
+            .any(|cell| cell.factors.durability == failed.durability && rolls::has_journal(cell));
         let record = &self.start.record;
         let logs = if has_journal { record.plan.shards.into() } else { record.partitions() };
-        if !record.profile().has_own_brokers || self.machine().hosts().is_some() || logs > LOGS_MAX {
+        if !record.profile().has_own_brokers || self.machine().hosts().is_some() || logs > LOGS_MAX
+        {
             return None;
         }
         let ratio = survey.cells(Part::Need).first()?.compression_ratio();

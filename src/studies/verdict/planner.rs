@@ -75,7 +75,8 @@ impl Planner<'_> {
 
     pub(super) fn write_cap(&self) -> Result<WriteCap> {
         let parts = self.parts(budget::verdict_s(self.record.budget_s, self.need()));
-        let mut cap = WriteCap { bytes: self.start.cap_bytes, run_bytes_per_s: 0.0, fixed_bytes: 0.0 };
+        let mut cap =
+            WriteCap { bytes: self.start.cap_bytes, run_bytes_per_s: 0.0, fixed_bytes: 0.0 };
         for part in &parts {
             let (bytes_per_s, fixed_bytes) = self.writes(*part)?;
             cap.run_bytes_per_s += bytes_per_s / parts.len() as f64;
@@ -116,7 +117,9 @@ impl Planner<'_> {
             cost::check_memory(&workload, host.memory_bytes).map_err(SurveyError::Room)?;
             match self.space(&workload, host.free_bytes) {
                 Ok(_) => return Ok(run_s),
-                Err(_) if run_s > least_s => run_s = (run_s * SHORTENING_FACTOR).floor().max(least_s),
+                Err(_) if run_s > least_s => {
+                    run_s = (run_s * SHORTENING_FACTOR).floor().max(least_s)
+                }
                 Err(shortage) => return Err(SurveyError::Room(shortage)),
             }
         }
@@ -146,12 +149,17 @@ impl Planner<'_> {
                 number(host.free_bytes as f64 / 1e9)
             ));
         }
-        if is_own("memory_bytes_max") && cluster.memory_bytes_max < Cluster::memory_bytes_max().default
+        if is_own("memory_bytes_max")
+            && cluster.memory_bytes_max < Cluster::memory_bytes_max().default
         {
-            texts.push(format!("buffers were shrunk to fit {} MiB of memory", host.memory_bytes / MIB));
+            texts.push(format!(
+                "buffers were shrunk to fit {} MiB of memory",
+                host.memory_bytes / MIB
+            ));
         }
-        let warning =
-            |text| Warning::new(Severity::Distortion, format!("{text}, which may slow the brokers"));
+        let warning = |text| {
+            Warning::new(Severity::Distortion, format!("{text}, which may slow the brokers"))
+        };
         texts.into_iter().map(warning).collect()
     }
 

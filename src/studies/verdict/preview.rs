@@ -73,7 +73,8 @@ pub(crate) fn preview_on(
     }
     let cost = match request.options.goal {
         Some(goal) => {
-            let loads = "a few seconds at each of several rising loads, and then long runs near the limit";
+            let loads =
+                "a few seconds at each of several rising loads, and then long runs near the limit";
             measurements = vec![loads.to_owned()];
             format!("{} {assumption}", search::cost(&runner, goal))
         }
@@ -90,7 +91,10 @@ pub(crate) fn preview_on(
     let has_fixed_load = request.options.goal.is_none();
     let segments = show_size(workload.cluster.segment_bytes);
     let mut sizes = vec![
-        ("segments", if has_fixed_load { segments } else { format!("{segments}, if space allows") }),
+        (
+            "segments",
+            if has_fixed_load { segments } else { format!("{segments}, if space allows") },
+        ),
         ("load", format!("acks={}; {}", need.acks, need.durability.join(", "))),
     ];
     sizes.extend(need.setup.producers.samples.iter().map(|all| ("sample records", all.describe())));

@@ -175,7 +175,8 @@ impl<'a> Runner<'a> {
     fn keep(&mut self, part: Part, run_s: f64, workload: &Workload, session: &mut dyn Repeats) {
         let mut bytes = cost::fixed_bytes(workload) + session.warm_up_bytes();
         for (cell, repeats) in session.cells() {
-            bytes += repeats.iter().map(|run| cost::written_bytes(workload, &cell, run)).sum::<f64>();
+            bytes +=
+                repeats.iter().map(|run| cost::written_bytes(workload, &cell, run)).sum::<f64>();
         }
         self.count_writes(bytes);
         let (text, record) = (self.planner().text(part, run_s), &mut self.start.record);
@@ -218,7 +219,8 @@ impl<'a> Runner<'a> {
 
     /// Cools down before the user's next command.
     pub(super) fn cool_down_at_end(&self) {
-        let allowed_s = (END_COOL_DOWN_FRACTION * self.start.record.budget_s).min(self.left().seconds);
+        let allowed_s =
+            (END_COOL_DOWN_FRACTION * self.start.record.budget_s).min(self.left().seconds);
         self.machine().cool_down(Duration::from_secs_f64(allowed_s), self.interrupt);
     }
 

@@ -35,7 +35,8 @@ impl BlockRun<'_, '_> {
             let (bootstrap, stop) = (cells.system.bootstrap(), cells.run.stop);
             thread::scope(|scope| {
                 let load = || run_cell(bootstrap, of_guest, &controls, stop, &mut |_| {});
-                let beside = threads::start_in(scope, "producer", load).map_err(RunError::Thread)?;
+                let beside =
+                    threads::start_in(scope, "producer", load).map_err(RunError::Thread)?;
                 let own = cells.load_and_inject(spec, None);
                 let beside = beside.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
                 let own = own?;

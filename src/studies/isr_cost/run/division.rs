@@ -9,10 +9,10 @@ use crate::analysis::report::words::listed;
 use crate::config::units::show_duration;
 use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::plan::{Plan, SyncTimes};
+use crate::studies::shared::cost::Cost;
 use crate::studies::shared::machine::Result;
 use crate::studies::shared::questions::mode_label;
 use crate::studies::shared::request::{Request, SurveyError};
-use crate::studies::shared::cost::Cost;
 use crate::studies::shared::summary::number;
 
 /// The time that the short measurement gets before the long outage gets any.

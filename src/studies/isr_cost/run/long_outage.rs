@@ -77,8 +77,7 @@ impl LongWork {
         machine: &dyn Machine,
     ) -> std::result::Result<LongWork, String> {
         let host = host(machine);
-        let plan =
-            LongPlan::new(incident, &job.choices, job.long, threads(machine, &host))?;
+        let plan = LongPlan::new(incident, &job.choices, job.long, threads(machine, &host))?;
         let described = |error: SurveyError| with_sources(&error);
         let devices = machine.devices().map_err(described)?.len() as u32;
         let replicas = plan.replication_factor;

@@ -6,9 +6,9 @@ use crate::analysis::report::words::listed;
 use crate::studies::isr_cost::long_outage::load::Cause;
 use crate::studies::isr_cost::long_outage::plan::LongChoices;
 use crate::studies::isr_cost::long_outage::socket_buffer::HEADROOM;
+use crate::studies::shared::cost::Cost;
 use crate::studies::shared::machine::Result;
 use crate::studies::shared::questions::counted;
-use crate::studies::shared::cost::Cost;
 
 /// The most times that the load is halved after one run. An overloaded cluster can deliver far less
 /// than it would sustain.

@@ -28,13 +28,13 @@ use crate::studies::isr_cost::long_outage::stored::LongOutage;
 use crate::studies::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
 use crate::studies::isr_cost::stored::{IsrCost, Record, VERSION};
 use crate::studies::isr_cost::{cautions, findings};
+use crate::studies::shared::cost::Cost;
 use crate::studies::shared::disks::{self, LocalDisks};
 use crate::studies::shared::machine::{Machine, Result};
+use crate::studies::shared::preview;
 use crate::studies::shared::probes::{ALL_REPLICAS, Probes};
 use crate::studies::shared::real::RealMachine;
 use crate::studies::shared::request::{Request, SurveyError, write_cap};
-use crate::studies::shared::cost::Cost;
-use crate::studies::shared::preview;
 
 /// One of the two measurements of `isr-cost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

@@ -4,15 +4,15 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::schedule::{OVERRUN_MAX, ModeWork, Schedule, Work};
+use super::schedule::{ModeWork, OVERRUN_MAX, Schedule, Work};
 use crate::analysis::results::schema::RunResult;
 use crate::harness::runner::session::Repeats;
 use crate::studies::isr_cost::findings::ModeResults;
 use crate::studies::isr_cost::plan::Kind;
+use crate::studies::shared::cost::Cost;
 use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::questions::mode_label;
 use crate::studies::shared::request::{SurveyError, progress};
-use crate::studies::shared::cost::Cost;
 
 /// The most rounds of a workload. More would hardly narrow an interval, and make the result large.
 const ROUNDS_MAX: usize = 200;

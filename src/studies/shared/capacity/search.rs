@@ -9,9 +9,9 @@ use super::plateau::{Plateau, WIDE_SPAN};
 use super::trial::Trial;
 use super::{End, LOWER_BOUND_ONLY_FACTOR};
 use crate::studies::shared::budget::{VERDICT_S_MIN, warm_up_s};
+use crate::studies::shared::cost::Cost;
 use crate::studies::shared::judge::LATE_FRACTION_MAX;
 use crate::studies::shared::need::{Need, Outcome, RECORDS_PER_S_MIN};
-use crate::studies::shared::cost::Cost;
 
 /// A search is settled once the load that fails is within this factor of the load that holds.
 pub(crate) const SETTLED: f64 = 1.3;

@@ -11,13 +11,13 @@ use super::trial::Trial;
 use super::{Capacity, End, Goal, Stop};
 use crate::analysis::results::schema::StatusReason;
 use crate::studies::drive::harm::Sign;
+use crate::studies::shared::cost::Cost;
 use crate::studies::shared::findings::verdict::{self, ModeVerdict};
 use crate::studies::shared::judge::advice::LIMIT_MS_MAX;
 use crate::studies::shared::judge::evidence::Flaw;
 use crate::studies::shared::need::{Need, Outcome};
 use crate::studies::shared::questions::capacity::{megabytes, outcome_word};
 use crate::studies::shared::request::{SurveyRun, progress};
-use crate::studies::shared::cost::Cost;
 
 /// The cool-down after a load that a quota throttled. By default Kafka measures a client against
 /// its quota over eleven windows of one second, and this outlasts them.

@@ -175,7 +175,8 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         && base != new
     {
         let [base, new] = [base, new].map(show_size);
-        cautions.push(format!("the runs had different segment sizes: base has {base}; new has {new}"));
+        cautions
+            .push(format!("the runs had different segment sizes: base has {base}; new has {new}"));
     }
     if base.record.method != new.record.method {
         cautions.push("change of method: the surveys were measured in different ways".to_owned());
@@ -382,8 +383,7 @@ fn conclusion(tables: &[Figures], surveys: [&Survey; 2], summaries: [&Summary; 2
         || tables.iter().flat_map(|table| &table.figures).filter(|pair| pair.ratio.is_some());
     let sentence = |(is_slower, word): (bool, &str)| {
         let clauses = KINDS.into_iter().filter_map(|(metric, name)| {
-            let own =
-                pairs().filter(|pair| pair.column.metric == Some(metric));
+            let own = pairs().filter(|pair| pair.column.metric == Some(metric));
             let changed = own.clone().filter(|pair| pair.is_slower == Some(is_slower));
             let factors =
                 changed.clone().filter_map(|pair| pair.ratio).map(|ratio| ratio.max(1.0 / ratio));
@@ -414,7 +414,9 @@ fn conclusion(tables: &[Figures], surveys: [&Survey; 2], summaries: [&Summary; 2
         let [base, new] = surveys.map(kind);
         sentences.push(match base == new {
             true => "The surveys have no metric in common.".to_owned(),
-            false => format!("The surveys have no metric in common: base is {base}, and new is {new}."),
+            false => {
+                format!("The surveys have no metric in common: base is {base}, and new is {new}.")
+            }
         });
     } else if open > 0 {
         sentences.push(format!(

@@ -61,7 +61,8 @@ fn base_bytes(shards: u64, partitions: u32) -> u64 {
 pub(crate) fn pool_bytes(shards: u8, partitions: u32, memory_bytes: u64) -> u64 {
     let spare = memory_bytes.saturating_sub(base_bytes(shards.into(), partitions));
     let pools = u64::from(REPLICAS) * u64::from(shards);
-    rounded_down(spare / 2 / pools).clamp(POOL_BYTES_MIN, Cluster::memory_bytes_max().default as u64)
+    rounded_down(spare / 2 / pools)
+        .clamp(POOL_BYTES_MIN, Cluster::memory_bytes_max().default as u64)
 }
 
 /// Returns the least memory in which one cluster of `workload` can run on disks.
@@ -133,7 +134,11 @@ mod tests {
     fn modes_take_the_space_of_one_if_each_is_deleted_before_the_next() {
         let occupied = |modes: &str, deletes_clusters| {
             let text = format!("name = 'w'\n[matrix]\nrate = [20000]\ndurability = [{modes}]\n");
-            occupied_bytes(&Workload::from_text(Path::new("w"), &text).unwrap(), 3, deletes_clusters)
+            occupied_bytes(
+                &Workload::from_text(Path::new("w"), &text).unwrap(),
+                3,
+                deletes_clusters,
+            )
         };
         let both = "'page-cache', 'fsync'";
         assert_eq!(occupied(both, true), occupied("'fsync'", false));

@@ -251,7 +251,8 @@ pub(crate) fn of(survey: &Survey, need: &Need) -> Verdict {
     if let (Method::Slices, Some(stored)) = (survey.record.method, &survey.record.summary.verdict) {
         let mut verdict = stored.clone();
         for mode in &mut verdict.modes {
-            mode.is_marked = is_marked(cells(survey, &mode.durability).next().map(|(_, cell)| cell));
+            mode.is_marked =
+                is_marked(cells(survey, &mode.durability).next().map(|(_, cell)| cell));
         }
         return verdict;
     }

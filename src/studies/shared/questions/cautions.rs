@@ -90,10 +90,9 @@ pub(crate) fn is_common<'a>(cause: &Cause, cells: impl Iterator<Item = &'a Cell>
         let all = own.flat_map(|cell| &cell.repeats);
         all.clone().filter(is_hit).count() as f64 > DISTURBED_FRACTION_NOTED * all.count() as f64
     };
-    let mut unbroken = cells.clone().filter(|cell| is_long_run(cell)).flat_map(|cell| &cell.repeats);
-    is_frequent(false)
-        || is_frequent(true)
-        || unbroken.any(|repeat| is_hit(&repeat))
+    let mut unbroken =
+        cells.clone().filter(|cell| is_long_run(cell)).flat_map(|cell| &cell.repeats);
+    is_frequent(false) || is_frequent(true) || unbroken.any(|repeat| is_hit(&repeat))
 }
 
 /// Says in a few words what on the host disturbed the measurements in `cells`. Each text about

@@ -57,11 +57,8 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         let entries = [mode.p99().into(), highest(mode), mode.limited_by.clone().into()];
         Row::new(mode_label(&mode.durability), entries)
     };
-    let columns = [
-        ("p99, ms", Metric::P99),
-        ("highest MB/s", Metric::Other),
-        ("limited by", Metric::Other),
-    ];
+    let columns =
+        [("p99, ms", Metric::P99), ("highest MB/s", Metric::Other), ("limited by", Metric::Other)];
     let linger_ms = number(verdict.need.linger().as_secs_f64() * 1e3);
     let record = &survey.record;
     let runs =
@@ -101,7 +98,9 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         method: match (record.method, record.system()) {
             (Method::Slices, _) => METHOD_OF_SLICES.to_owned(),
             _ if record.capacity.is_some() => [super::capacity::METHOD, METHOD].join(" "),
-            (_, System::Ackmark) => of_own_brokers.into_iter().flatten().collect::<Vec<_>>().join(" "),
+            (_, System::Ackmark) => {
+                of_own_brokers.into_iter().flatten().collect::<Vec<_>>().join(" ")
+            }
             (_, System::Kafka) => [METHOD, ROLLS, JAVA_PRODUCERS, KAFKA].join(" "),
             (_, System::Existing) => [METHOD, JAVA_PRODUCERS, EXISTING].join(" "),
         },

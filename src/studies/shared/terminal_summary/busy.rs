@@ -18,9 +18,9 @@ pub(crate) fn lines(survey: &Survey, usage: &Usage, mode: &str) -> Vec<Line> {
     let record = &survey.record;
     let subject =
         if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
-    let generator = usage.load_generator.map(|share| {
-        format!("the {subject} used {} of one CPU", percent(share * usage.cpus))
-    });
+    let generator = usage
+        .load_generator
+        .map(|share| format!("the {subject} used {} of one CPU", percent(share * usage.cpus)));
     if let Some(cluster) = &record.cluster {
         let hidden = match cluster.round_trip_ms.map(number) {
             Some(ms) => {
@@ -31,14 +31,11 @@ pub(crate) fn lines(survey: &Survey, usage: &Usage, mode: &str) -> Vec<Line> {
         return vec![("Usage", stacked(generator.into_iter().chain([hidden])))];
     }
     if !survey.is_on_hosts() {
-        return vec![
-            ("CPUs", cpus(usage)),
-            ("Drive", drive(record, usage, mode)),
-        ];
+        return vec![("CPUs", cpus(usage)), ("Drive", drive(record, usage, mode))];
     }
-    let brokers = usage.brokers.map(|share| {
-        format!("the busiest broker used {} of its host's CPUs", percent(share))
-    });
+    let brokers = usage
+        .brokers
+        .map(|share| format!("the busiest broker used {} of its host's CPUs", percent(share)));
     let network = format!(
         "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
         number(usage.sent_bytes_per_s / 1e6),

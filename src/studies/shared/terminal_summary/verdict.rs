@@ -69,7 +69,8 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     lines.push(("Next", stacked(next_steps(survey, need, mode).into_iter().take(STEPS_MAX))));
     let mut blocks = if has_others && deciding.iter().any(|mode| mode.run.is_some()) {
         let label = mode_label(&mode.durability);
-        let sentence = format!("With {label}, {}. The lines below are about {label}.", result(mode));
+        let sentence =
+            format!("With {label}, {}. The lines below are about {label}.", result(mode));
         vec![Block::Headline(headline), table(survey, verdict).into(), Block::Paragraph(sentence)]
     } else {
         let latency = latency(need, mode).unwrap_or_default();
@@ -102,7 +103,8 @@ fn table(survey: &Survey, verdict: &Verdict) -> Table {
             mode.named_limit().unwrap_or_default().into(),
         ]);
     }
-    let of_runs = survey.result(Part::Again).map(|_| "Each row is the worse of the mode's two runs");
+    let of_runs =
+        survey.result(Part::Again).map(|_| "Each row is the worse of the mode's two runs");
     table.with_note(of_runs.into_iter().chain(Figure::legend(&p99s)).collect::<Vec<_>>().join("; "))
 }
 

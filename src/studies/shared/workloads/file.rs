@@ -121,7 +121,8 @@ fn broker_keys(record: &Record, need: &Need, site: &Site) -> Keys<'static> {
     let (plan, profile) = (record.plan, record.profile());
     let sizes = log_sizes(record, need, site);
     // Kafka is not pinned to CPUs, so its control run is not either.
-    let is_pinned = plan.pin && profile.has_own_brokers && need.setup.producers.client == Client::Java;
+    let is_pinned =
+        plan.pin && profile.has_own_brokers && need.setup.producers.client == Client::Java;
     let mut keys = Keys::from([
         ("pin", is_pinned.to_string()),
         ("retention_bytes", format!("{}MiB", sizes.retention_bytes / MIB)),

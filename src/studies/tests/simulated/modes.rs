@@ -41,7 +41,9 @@ fn a_local_verdict_has_the_surveys_topic_and_the_java_clients_defaults() {
         assert_eq!((result.cells.len(), result.cells[0].factors.partitions), (1, 24));
         assert_eq!([&load["partitioner"], &load["linger"]], ["key-random", "5ms"]);
         assert_eq!((&load["batch_bytes"], &load["in_flight_max"]), (&16_384.into(), &5.into()));
-        assert!(load["producers"].as_u64() > Some(0) && answer.survey.result(Part::Again).is_none());
+        assert!(
+            load["producers"].as_u64() > Some(0) && answer.survey.result(Part::Again).is_none()
+        );
     }
 }
 
@@ -52,7 +54,10 @@ fn several_modes_run_interleaved_and_each_gets_its_own_verdict() {
     assert_eq!(outcomes(&fast.survey), [Holds; 3], "{}", fast.printed);
     assert_eq!(outcomes(&slow.survey), [Holds, Fails, Fails], "{}", slow.printed);
     let text = unwrapped(&slow.printed);
-    assert!(text.starts_with("FAILS for fsync and O_DIRECT; HOLDS for page cache: 20 MB/s"), "{text}");
+    assert!(
+        text.starts_with("FAILS for fsync and O_DIRECT; HOLDS for page cache: 20 MB/s"),
+        "{text}"
+    );
     assert!(text.contains("twice for 20 s"), "{text}");
     assert_golden("ackmark-modes", &slow.printed);
     let order = |part| {
@@ -63,7 +68,8 @@ fn several_modes_run_interleaved_and_each_gets_its_own_verdict() {
     assert_eq!(order(Part::Again), ["direct-dsync", "fsync", "page-cache"]);
 
     let compared = unwrapped(&compare(&fast.survey, &slow.survey, 0.03).text());
-    for words in ["With page cache, it was HOLDS and is HOLDS.", "fsync, it was HOLDS and is FAILS."]
+    for words in
+        ["With page cache, it was HOLDS and is HOLDS.", "fsync, it was HOLDS and is FAILS."]
     {
         assert!(compared.contains(words), "{compared}");
     }

@@ -64,7 +64,8 @@ impl Staircase {
     /// Models each half of a step at the whole load, because the two share the disk and the CPUs.
     fn run_step(&mut self, session: &mut Session, index: usize, length: Duration) -> [Loaded; 2] {
         let world = self.connect(session);
-        let (warmup_s, measured_s) = (session.workload.load.warmup.as_secs_f64(), length.as_secs_f64());
+        let (warmup_s, measured_s) =
+            (session.workload.load.warmup.as_secs_f64(), length.as_secs_f64());
         let drive = self.machine.state.borrow().drive;
         [Acks::Leader, Acks::All].map(|acks| {
             let key = (session.workload.matrix.pacings[index], acks);
@@ -182,7 +183,8 @@ impl Stairs for Staircase {
     }
 
     fn keep_round(&mut self) {
-        self.kept = self.steps.iter_mut().chain(&mut self.top).filter_map(Session::result).collect();
+        self.kept =
+            self.steps.iter_mut().chain(&mut self.top).filter_map(Session::result).collect();
     }
 
     fn death(&self) -> Option<&str> {

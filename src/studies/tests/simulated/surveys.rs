@@ -202,7 +202,8 @@ fn a_small_volume_is_not_filled_and_a_tiny_one_is_refused() {
 
 #[test]
 fn only_selects_the_steps_and_the_maximum() {
-    for (part, points) in [(Only::Throughput, 0), (Only::Light, 1), (Only::Half, 1), (Only::Heavy, 1)]
+    for (part, points) in
+        [(Only::Throughput, 0), (Only::Light, 1), (Only::Half, 1), (Only::Heavy, 1)]
     {
         let case = Case::new(World::default(), None).with("--budget 1m").only(part);
         let (findings, Answer { printed, .. }) = surveyed(&case);
@@ -282,7 +283,10 @@ fn a_stored_survey_has_its_curves_and_gives_the_same_answers() {
     let json: Value = serde_json::from_slice(&json).unwrap();
     assert_eq!(json["curves"].as_array().unwrap().len(), 8);
     let curve = &json["curves"][3];
-    assert_eq!([&curve["durability"], &curve["preset"], &curve["acks"]], ["fsync", "default", "all"]);
+    assert_eq!(
+        [&curve["durability"], &curve["preset"], &curve["acks"]],
+        ["fsync", "default", "all"]
+    );
     let maximum = curve["maximum_bytes_per_s"]["value"].as_f64().unwrap();
     assert!((maximum / findings.maximum(1).unwrap().value - 1.0).abs() < 1e-9, "{curve}");
     let point = &curve["points"][0];
@@ -292,7 +296,8 @@ fn a_stored_survey_has_its_curves_and_gives_the_same_answers() {
     let loaded = Survey::load(&saved).unwrap();
     assert_eq!(printed_summary(&loaded), printed_summary(&survey));
     let page = page::render(&loaded, &questions::answer(&loaded));
-    for title in ["p50 of acks=1", "p99 of acks=all", "Percentiles of acks=all", "fsync (maximum "] {
+    for title in ["p50 of acks=1", "p99 of acks=all", "Percentiles of acks=all", "fsync (maximum "]
+    {
         assert!(page.contains(title), "{title}");
     }
     assert!(!page.contains("<script>"));
@@ -331,7 +336,8 @@ fn a_comparison_names_the_difference_between_two_loads() {
 
 #[test]
 fn the_summary_or_the_report_names_what_is_unusual_about_the_machine() {
-    let (_, Answer { mut survey, .. }) = surveyed(&Case::new(local_disk(), None).with("--budget 2m"));
+    let (_, Answer { mut survey, .. }) =
+        surveyed(&Case::new(local_disk(), None).with("--budget 2m"));
     for result in &mut survey.results {
         result.environment.cpu.hypervisor = true.into();
         result.environment.free_page_reporting = true.into();

@@ -9,11 +9,11 @@ use super::{Fact, Grade, Limit, MEASURED, Recurs, cluster, cpus, drive, fact};
 use crate::analysis::results::stalls::Cause;
 use crate::config::workload::PRODUCERS_MAX;
 use crate::studies::drive::connections::ConnectionLimit;
-use crate::studies::shared::need::Need;
 use crate::studies::shared::judge::evidence::FewConsumers;
 use crate::studies::shared::judge::lateness::ReadWait;
 use crate::studies::shared::judge::shortfall::{Place, Shortfall};
 use crate::studies::shared::judge::wait::{ROUND_TRIPS_PER_READ, Wait};
+use crate::studies::shared::need::Need;
 use crate::studies::shared::producers;
 use crate::studies::shared::summary::number;
 
@@ -365,7 +365,8 @@ fn of_all_shares(run: &Shortfall<'_>, count: u32) -> u32 {
 fn threads_flag(run: &Shortfall<'_>) -> String {
     let record = run.record;
     // On ackmark's own brokers, the chosen number of producers follows the threads.
-    let follows = |need: &Need| record.profile().has_own_brokers && need.setup.producers.count.is_none();
+    let follows =
+        |need: &Need| record.profile().has_own_brokers && need.setup.producers.count.is_none();
     let need = record.need.as_ref().filter(|need| !follows(need));
     match need.map(|need| producers::count(record, need)) {
         None => "--driver-threads".into(),
