@@ -220,8 +220,11 @@ impl Findings {
             for point in &self.curve(side, acks).points {
                 let rate_bytes_per_s = point.rate_bytes_per_s;
                 let Some(base) = self.curve(side - 1, acks).at(rate_bytes_per_s) else { continue };
-                let added = point.medians_ms.iter().zip(&base.medians_ms).map(|(a, b)| a - b);
-                all.push((Aspect::AddedP50 { acks, rate_bytes_per_s }, Bounded::mean(added)));
+                // The noise of a latency is a factor, so pair the rounds by their ratios.
+                let ratios = point.medians_ms.iter().zip(&base.medians_ms).map(|(a, b)| a / b);
+                let added = |ratio: Bounded| ratio.map(|ratio| (ratio - 1.0) * base.p50_ms.value);
+                let aspect = Aspect::AddedP50 { acks, rate_bytes_per_s };
+                all.push((aspect, Bounded::geometric_mean(ratios).map(added)));
             }
         }
         let [own, base] = [side, side - 1].map(|side| &self.experiment.sides[side].maxima);
@@ -316,7 +319,7 @@ impl Bottleneck {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
     use rand_chacha::ChaCha8Rng;
 
     use super::*;

@@ -79,7 +79,7 @@ pub(super) fn run(runner: &mut Runner<'_>) -> Result<Option<(RunResult, String)>
     runner.announce("steady state");
     let repeated = session.repeat(runner.interrupt, runner.say);
     let mut result = session.result();
-    for result in &mut result {
+    if let Some(result) = &mut result {
         result.environment.record_other_work(&runner.start.record.drive.other_work);
         result.revision = revision::Method::Survey.current();
         runner.estimated_bytes += written_bytes(result).unwrap_or(0.0);

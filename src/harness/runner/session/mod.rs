@@ -30,8 +30,6 @@ pub(crate) use super::load::overload::Overload;
 pub(crate) use super::load::overload::Reading;
 use super::load::resting::CoolDownBudget;
 use super::load::slices::Slices;
-#[cfg(test)]
-pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
 pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;

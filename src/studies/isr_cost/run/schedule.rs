@@ -250,7 +250,6 @@ mod tests {
             let request = Request {
                 directories: vec![".".into()],
                 budget: Duration::from_secs(budget_s),
-                steps: Vec::new(),
                 earlier: None,
                 executable: "ackmark".into(),
                 options: Options::default(),

@@ -35,7 +35,6 @@ fn divided(job: &Job, budget_s: u64, room: Room) -> Result<Division> {
     let request = Request {
         directories: vec![".".into()],
         budget: Duration::from_secs(budget_s),
-        steps: Vec::new(),
         earlier: None,
         executable: "ackmark".into(),
         options: Options::default(),
