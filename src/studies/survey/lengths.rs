@@ -25,6 +25,8 @@ const STEP_S: Limits = Limits { least: 0.4, ample: 1.0, most: 10.0 };
 const HOLD_TIME_FRACTION: f64 = 0.45;
 /// The fraction of a round's bytes that the steps get if the maxima want the remainder.
 const STEP_BYTES_FRACTION: f64 = 0.2;
+/// A step is not shortened while it writes less than this fraction of a round's bytes.
+const CHEAP_STEP_FRACTION: f64 = 0.002;
 
 struct Limits {
     least: f64,
@@ -103,7 +105,8 @@ impl Lengths {
             let fraction = if count == 0.0 { 1.0 } else { HOLD_TIME_FRACTION };
             let first = HOLD_S.ample.min((seconds - count * STEP_S.least) / holds);
             hold_s = (fraction * seconds / holds).max(first).min(HOLD_S.most);
-            let [least, wanted] = [0.0, f64::MAX].map(|most| step_bytes(&with_hold(hold_s, most)));
+            let [least, wanted] = [CHEAP_STEP_FRACTION * bytes, f64::MAX]
+                .map(|most| step_bytes(&with_hold(hold_s, most)));
             let for_steps = wanted.min(STEP_BYTES_FRACTION * bytes).max(least);
             hold_s = hold_s.min((bytes - for_steps) / held_per_s);
         }
