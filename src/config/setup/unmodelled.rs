@@ -118,6 +118,7 @@ pub(crate) fn effect(
             Effect::Note("--set partitioner overrides it")
         }
         _ if ignores_keys(key, value) => Effect::Note("the test's records have no keys"),
+        "partitioner.ignore.keys" => Effect::Note("--partitioner decides whether keys are used"),
         _ if key.starts_with("partitioner") => Effect::Difference {
             instead: "the test uses the client's default partitioner",
             remedy: "choose the nearest one, as in --set partitioner=key-random",
@@ -130,7 +131,7 @@ pub(crate) fn effect(
 /// Returns whether the setting `key` = `value` makes a producer fill one partition's batch at a time,
 /// whatever its records' keys.
 pub(crate) fn ignores_keys(key: &str, value: &str) -> bool {
-    (key == "partitioner.ignore.keys" && !value.eq_ignore_ascii_case("false"))
+    (key == "partitioner.ignore.keys" && value.eq_ignore_ascii_case("true"))
         || STICKY_PARTITIONERS.contains(&value)
 }
 

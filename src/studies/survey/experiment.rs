@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::config::workload::Preset;
+use crate::harness::runner::session::staircase::Loaded;
 use crate::studies::shared::questions::mode_label;
 
 /// The ending of the name of the workload that has a side's steps.
@@ -46,14 +47,24 @@ pub(crate) struct Side {
 pub(crate) struct Held {
     /// The bytes of the acknowledged records' values.
     pub(crate) bytes: f64,
-    /// The seconds from the first record until all were on the disks.
+    /// The seconds from the first record until the last was acknowledged, and `write_back_s`.
     pub(crate) seconds: f64,
-    /// The part of `seconds` after the last acknowledgement, in which the page cache was written
-    /// back.
+    /// The seconds for which the page cache was written back after the load, less those for which
+    /// the disk had to wait for the first full segments.
     pub(crate) write_back_s: f64,
 }
 
 impl Experiment {
+    /// Returns the seconds of the write-back after `top` that a longer load would not hide.
+    ///
+    /// The disk has nothing to write until the logs have filled their first segments. Without an
+    /// allowance for that idle time, the page cache would seem slower than fsync on a saturated disk.
+    pub(super) fn lasting_write_back_s(&self, top: &Loaded) -> f64 {
+        let first_bytes = self.segment_bytes as f64 * f64::from(self.partitions);
+        let idle = top.sending.mul_f64((first_bytes / top.batch_bytes.max(1) as f64).min(1.0));
+        top.write_back.saturating_sub(idle).as_secs_f64()
+    }
+
     /// Returns whether a side's maxima were too short to fill the two segments of each log after
     /// which retention begins.
     pub(super) fn misses_retention(&self) -> bool {
@@ -91,5 +102,37 @@ impl Side {
         let preset = self.is_tuned().then(|| self.preset.clone());
         let copy = (self.copy > 0).then(|| (self.copy + 1).to_string());
         [mode.to_owned()].into_iter().chain(preset).chain(copy).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_write_back_counts_beyond_the_time_in_which_the_first_segments_filled() {
+        let experiment = Experiment {
+            partitions: 25,
+            record_bytes: 1_000,
+            producers: 2,
+            segment_bytes: 10_000_000,
+            rounds: 0,
+            sides: Vec::new(),
+        };
+        let counted_s = |sending_s, write_back_s| {
+            experiment.lasting_write_back_s(&Loaded {
+                batches: 1,
+                batch_bytes: 1_000_000_000,
+                acknowledged_records: 1,
+                p50: None,
+                sending: Duration::from_secs(sending_s),
+                write_back: Duration::from_secs(write_back_s),
+            })
+        };
+        // The disk needs 10 s for these bytes, and begins after a quarter of the load.
+        assert_eq!(4.0 + counted_s(4, 7), 10.0);
+        assert_eq!(counted_s(20, 3), 0.0);
     }
 }

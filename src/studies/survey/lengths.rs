@@ -21,6 +21,11 @@ const ROUNDS_WANTED: usize = 4;
 const ROUNDS_MAX: usize = 100;
 const HOLD_S: Limits = Limits { least: 0.5, ample: 4.0, most: 30.0 };
 const STEP_S: Limits = Limits { least: 0.4, ample: 1.0, most: 10.0 };
+/// The shortest step if its bytes are scarce. So heavy a step has many batches even in this time.
+const HEAVY_STEP_S_MIN: f64 = 0.2;
+/// Steps are removed until three rounds fit this fraction of the room, so that an error in the
+/// expected costs does not take a round away.
+const SAFE_FRACTION: f64 = 0.85;
 /// The fraction of a round's time that goes to the maxima, once they are held for an ample time.
 const HOLD_TIME_FRACTION: f64 = 0.45;
 /// The fraction of a round's bytes that the steps get if the maxima want the remainder.
@@ -80,7 +85,7 @@ impl Step {
 impl Lengths {
     pub(super) fn of_step(&self, step: &Step) -> f64 {
         let affordable = self.step_bytes / step.written_per_s - WARM_UP.as_secs_f64();
-        affordable.min(self.step_s).max(STEP_S.least)
+        affordable.min(self.step_s).max(HEAVY_STEP_S_MIN)
     }
 
     /// Returns the lengths with which `rounds` rounds of `sides` fill `room`, if they fit at all.
@@ -146,22 +151,21 @@ pub(super) fn plan(sides: &mut [Expected], room: Room) -> Option<(usize, Lengths
     if let Some(planned) = longest.or_else(|| at(ROUNDS_WANTED, |limits| limits.ample)) {
         return Some(planned);
     }
-    loop {
-        let is_last = sides.iter().all(|side| side.steps.len() <= 1);
-        match Lengths::of_next(sides, room, ROUNDS_MIN) {
-            Some(planned) if planned.0 == ROUNDS_MIN || is_last => return Some(planned),
-            None if is_last => break,
-            _ => {}
-        }
+    let safe = Room { left: room.left.times(SAFE_FRACTION), ..room };
+    while sides.iter().any(|side| side.steps.len() > 1)
+        && Lengths::fit(sides, safe, ROUNDS_MIN).is_none()
+    {
         // For lack of bytes the heaviest step goes. For lack of time the curve keeps its two ends.
-        let in_time = Room { left: Cost { bytes: f64::MAX, ..room.left }, ..room };
+        let in_time = Room { left: Cost { bytes: f64::MAX, ..safe.left }, ..room };
         let lacks_bytes = Lengths::fit(sides, in_time, ROUNDS_MIN).is_some();
         for side in sides.iter_mut().filter(|side| side.steps.len() > 1) {
             side.steps.remove(if lacks_bytes { side.steps.len() - 1 } else { 1 });
         }
     }
-    sides.iter_mut().for_each(|side| side.steps.clear());
-    Lengths::of_next(sides, room, 1).filter(|_| room.has_maxima)
+    Lengths::of_next(sides, room, ROUNDS_MIN).or_else(|| {
+        sides.iter_mut().for_each(|side| side.steps.clear());
+        Lengths::of_next(sides, room, ROUNDS_MIN).filter(|_| room.has_maxima)
+    })
 }
 
 #[cfg(test)]
@@ -231,14 +235,14 @@ mod tests {
         let (rounds, lengths) = plan(&mut sides, room(280.0, 220e9)).unwrap();
         let steps: Vec<f64> = sides[0].steps.iter().map(|step| lengths.of_step(step)).collect();
         assert_eq!((rounds, steps.len()), (3, 5));
-        assert!(steps[0] > 2.0 && steps[4] == STEP_S.least, "{steps:?}");
+        assert!(steps[0] > 2.0 && steps[4] == HEAVY_STEP_S_MIN, "{steps:?}");
     }
 
     #[test]
     fn scarce_time_removes_the_middle_steps_before_any_round() {
         let mut sides = sides(500e6);
         let heaviest = sides[0].steps[4].bytes_per_s;
-        let (rounds, _) = plan(&mut sides, room(45.0, 230e9)).unwrap();
+        let (rounds, _) = plan(&mut sides, room(52.0, 230e9)).unwrap();
         let loads: Vec<f64> = sides[0].steps.iter().map(|step| step.bytes_per_s).collect();
         assert_eq!((rounds, loads), (3, vec![1e6, heaviest]));
         assert!(plan(&mut sides, room(5.0, 230e9)).is_none());

@@ -42,6 +42,9 @@ const PILOT_BYTES_FRACTION: f64 = 0.01;
 /// Without a pilot, the steps are chosen for this fraction of the guessed maximum, since a step
 /// that is not sustained wastes its time.
 const GUESS_FRACTION: f64 = 0.5;
+/// The most padding that a step is expected to write before it has run, as a fraction of the
+/// maximum.
+const PADDING_FRACTION: f64 = 0.06;
 /// The seconds for starting and stopping a cluster, until that has been timed. Fitted on a virtual
 /// disk.
 const CLUSTER_S: f64 = 0.7;
@@ -247,11 +250,10 @@ impl<'a> Runner<'a> {
                 }
                 _ => loads::of_side(wishes, maximum),
             };
-            // At worst each record is padded to a block, but no step writes more than the maximum.
-            let padded = 1.0 + BLOCK_BYTES / f64::from(wishes.record_bytes);
+            // At worst each record is padded to a block, but heavier loads fill their batches.
+            let padding = BLOCK_BYTES / f64::from(wishes.record_bytes);
             let step = |bytes_per_s: f64| {
-                let written = (padded * bytes_per_s).min((2.0 * bytes_per_s).max(maximum / 4.0));
-                let written = written.min(expected.maximum_bytes_per_s);
+                let written = bytes_per_s + (padding * bytes_per_s).min(PADDING_FRACTION * maximum);
                 Step { bytes_per_s, written_per_s: expected.written_per_byte * written }
             };
             expected.steps = loads.into_iter().map(step).collect();
@@ -317,7 +319,7 @@ impl<'a> Runner<'a> {
         let climb_bytes = setup::bytes_within_space(&self.start, &self.experiment);
         Room {
             left: self.left().less(for_steady).less(probes),
-            round_bytes_max: self.expected.len() as f64 * climb_bytes / 2.0,
+            round_bytes_max: self.expected.len() as f64 * climb_bytes,
             has_maxima: wishes.has(Only::Throughput),
         }
     }
@@ -424,10 +426,11 @@ impl<'a> Runner<'a> {
             return Ok(None);
         };
         self.estimate(index, &[top], 1.0, fixed_bytes)?;
+        let write_back_s = self.experiment.lasting_write_back_s(&top);
         let held = Held {
             bytes: top.acknowledged_records as f64 * f64::from(self.experiment.record_bytes),
-            seconds: (top.sending + top.write_back).as_secs_f64(),
-            write_back_s: top.write_back.as_secs_f64(),
+            seconds: top.sending.as_secs_f64() + write_back_s,
+            write_back_s,
         };
         let label = self.experiment.sides[index].label();
         if held.bytes == 0.0 {

@@ -68,7 +68,7 @@ fn the_stall_at_a_shrunken_roll_is_scaled_to_the_true_size() {
     };
     assert_is(&rolling(64, 20), Outcome::Holds, &[]);
     let phrases =
-        ["scaled down to 4MiB; may block writes for up to 400 ms every 20 s", "6 GB free"];
+        ["scaled down to 4MiB; may block writes for up to 400 ms every 20 s", "5 GB free"];
     assert_is(&rolling(4, 1), Outcome::Inconclusive, &phrases);
 }
 

@@ -242,7 +242,7 @@ fn disturbances(survey: &Survey) -> Option<String> {
     let all: Vec<_> = repeats.map(|repeat| &repeat.contamination).collect();
     let common = CAUSES.iter().filter(|cause| {
         let exposed = cells.clone().filter(|cell| cause.applies(cell.factors.load_mode == "max"));
-        is_common(cause, exposed)
+        is_common(cause, exposed) || of_cpu_time(survey).any(|words| words == cause.words)
     });
     let causes: Vec<_> = common.filter_map(|cause| describe(cause, &all)).collect();
     let runs = counted(all.len(), if is_unbroken { "unbroken run" } else { "run" });

@@ -28,7 +28,7 @@ const CAUTIONS_MAX: usize = 3;
 /// The most lines of a summary without a verdict. Three more say where the details are.
 const PLAIN_LINES_MAX: usize = 27;
 /// What is done to such a summary until it fits, beginning with what matters least.
-const CUTS: [Cut; 15] = [
+const CUTS: [Cut; 16] = [
     Cut::Drop("CPUs"),
     Cut::Drop("Untested"),
     Cut::Drop("Network"),
@@ -40,6 +40,7 @@ const CUTS: [Cut; 15] = [
     Cut::Fold("Warning"),
     Cut::Fold("Syncs"),
     Cut::Evidence,
+    Cut::Table,
     Cut::Drop("Next"),
     Cut::Drop("Burst"),
     Cut::Drop("Slow"),
@@ -56,6 +57,8 @@ enum Cut {
     Fold(&'static str),
     /// Keeps only the name of the limit.
     Evidence,
+    /// Leaves out the table above the lines, whose values are in the details.
+    Table,
 }
 
 impl Cut {
@@ -92,6 +95,7 @@ fn fitted(survey: &Survey, summary: &Summary) -> (String, Vec<Line>) {
         };
         shown.iter_mut().for_each(|line| cut.apply(line));
         blocks.pop();
+        blocks.retain(|block| !matches!((cut, block), (Cut::Table, Block::Table(_))));
     }
 }
 
