@@ -118,7 +118,9 @@ pub(crate) fn effect(
             Effect::Note("--set partitioner overrides it")
         }
         _ if ignores_keys(key, value) => Effect::Note("the test's records have no keys"),
-        "partitioner.ignore.keys" => Effect::Note("--partitioner decides whether keys are used"),
+        _ if key == "partitioner.ignore.keys" || STICKY_PARTITIONERS.contains(&value) => {
+            Effect::Note("--partitioner decides whether the test's records have keys")
+        }
         _ if key.starts_with("partitioner") => Effect::Difference {
             instead: "the test uses the client's default partitioner",
             remedy: "choose the nearest one, as in --set partitioner=key-random",
@@ -132,7 +134,8 @@ pub(crate) fn effect(
 /// whatever its records' keys.
 pub(crate) fn ignores_keys(key: &str, value: &str) -> bool {
     (key == "partitioner.ignore.keys" && value.eq_ignore_ascii_case("true"))
-        || STICKY_PARTITIONERS.contains(&value)
+        || (key.starts_with("partitioner")
+            && (value == "random" || value.ends_with(".UniformStickyPartitioner")))
 }
 
 /// The effect of a setting that makes the producers write in transactions.
@@ -175,5 +178,17 @@ mod tests {
             assert_eq!(reached, [false, true], "{setting}");
         }
         assert_eq!(of("request.timeout.ms=60000"), Effect::None);
+    }
+
+    #[test]
+    fn only_a_partitioner_that_ignores_keys_makes_the_records_sticky() {
+        assert!(
+            ignores_keys("partitioner.ignore.keys", "true")
+                && ignores_keys("partitioner", "random")
+        );
+        assert!(
+            !ignores_keys("partitioner", "murmur2_random") && !ignores_keys("client.id", "random")
+        );
+        assert!(!ignores_keys("partitioner.ignore.keys", "false"));
     }
 }

@@ -72,6 +72,8 @@ pub(super) struct Runner<'a> {
     pub(super) say: &'a dyn Fn(&str),
     /// The estimated bytes of all loads so far, which stand in for counters that are not visible.
     pub(super) estimated_bytes: f64,
+    /// The bytes of all replicas' batches so far. The counters show less if other processes write.
+    stored_bytes: f64,
     /// Each side's expected costs and, once the rounds have begun, its staircase.
     pub(super) expected: Vec<Expected>,
     stairs: Vec<Box<dyn Stairs>>,
@@ -140,6 +142,7 @@ impl<'a> Runner<'a> {
             interrupt,
             say,
             estimated_bytes,
+            stored_bytes: 0.0,
             expected,
             stairs,
             lengths,
@@ -408,7 +411,8 @@ impl<'a> Runner<'a> {
         }
         let limits = (milliseconds(lengths.hold_s), bytes);
         let held = self.hold(stairs, index, limits, fixed_bytes, stop)?;
-        Ok(held.map(|held| (Some(held), planned_s)))
+        // A maximum that its bytes ended early must not pass for a cheaper start of the cluster.
+        Ok(held.map(|held| (Some(held), planned_s + (held.seconds - lengths.hold_s).min(0.0))))
     }
 
     /// Holds side `index` at its maximum for at most `length` and `bytes` of load. `fixed_bytes` are
@@ -456,6 +460,8 @@ impl<'a> Runner<'a> {
     ) -> Result<()> {
         let footprint = footprint(&self.builder().maximum(&self.experiment.sides[side])?.workload);
         let bytes = |load: &Loaded| footprint.bytes(load.batch_bytes as f64, load.batches as f64);
+        let batch_bytes: u64 = loads.iter().map(|load| load.batch_bytes).sum();
+        self.stored_bytes += f64::from(REPLICAS) * scale * batch_bytes as f64;
         self.estimated_bytes +=
             fixed_bytes + f64::from(REPLICAS) * scale * loads.iter().map(bytes).sum::<f64>();
         Ok(())
@@ -463,7 +469,8 @@ impl<'a> Runner<'a> {
 
     pub(super) fn written_bytes(&self) -> f64 {
         let estimated = self.estimated_bytes + self.start.probes.written_bytes;
-        let counted = self.machine().written_bytes();
+        let least = self.stored_bytes + self.start.probes.written_bytes;
+        let counted = self.machine().written_bytes().map(|bytes| bytes.max(least));
         counted.unwrap_or(self.start.record.drive.amplification() * estimated)
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::experiment::{Experiment, Side};
-use super::workloads::Builder;
+use super::workloads::{BATCH_OVERHEAD_BYTES, Builder};
 use crate::config::setup::Setup;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
 use crate::config::workload::producers::QUEUES_MAX;
@@ -16,6 +16,7 @@ use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::plan::{DEFAULT_SEGMENT_MIB, RECORD_BYTES, REPLICAS};
 use crate::studies::shared::request::{Request, SurveyError};
 use crate::studies::shared::segments::{self, MIB};
+use crate::studies::shared::settings;
 use crate::studies::shared::start::Start;
 
 /// The most sides of a survey. With more, the default budget would be too short for three rounds.
@@ -30,7 +31,8 @@ const IN_FLIGHT_S_MAX: f64 = 1.0;
 /// The segments that each log fills during one maximum. A log retains one, so retention is under
 /// way from the third.
 const SEGMENTS_PER_MAXIMUM: f64 = 3.0;
-/// The smallest segment, in bytes. With smaller ones, a maximum would mostly measure the rolls.
+/// The smallest segment, in bytes, unless space is short. With smaller ones, a maximum would mostly
+/// measure the rolls.
 const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
 /// The segments that a log can have on the disk: the retained one, the spare ones, and two that are
 /// overdue for deletion.
@@ -135,6 +137,16 @@ pub(super) fn experiment(request: &Request, start: &mut Start<'_>) -> Result<Exp
         }
     }
     experiment.sides = fitting;
+    let (shards, memory_bytes) = (start.record.plan.shards, start.host.memory_bytes);
+    let [own, ample] =
+        [memory_bytes, u64::MAX].map(|bytes| cost::pool_bytes(shards, partitions, bytes));
+    if own < ample {
+        let mebibytes = memory_bytes / MIB;
+        let text = format!(
+            "buffers were shrunk to fit {mebibytes} MiB of memory, which may slow the brokers"
+        );
+        start.record.note(Warning::new(Severity::Distortion, text));
+    }
     start.record.experiment = Some(experiment.clone());
     Ok(experiment)
 }
@@ -210,8 +222,10 @@ pub(super) fn segment_bytes(start: &Start<'_>, experiment: &Experiment, maximum_
     let filled = maximum_bytes / f64::from(experiment.partitions) / SEGMENTS_PER_MAXIMUM;
     let fitting =
         SPACE_FRACTION * start.host.free_bytes as f64 / occupied_bytes(start, experiment, 1);
-    segments::rounded_down(filled.min(fitting) as u64)
-        .clamp(SEGMENT_BYTES_MIN, u64::from(DEFAULT_SEGMENT_MIB) * MIB)
+    let holds_record =
+        (u64::from(experiment.record_bytes) + BATCH_OVERHEAD_BYTES).next_power_of_two();
+    segments::rounded_down(filled.max(SEGMENT_BYTES_MIN as f64).min(fitting) as u64)
+        .clamp(holds_record, u64::from(DEFAULT_SEGMENT_MIB) * MIB)
 }
 
 /// Returns the most bytes that the logs of one staircase take on the fullest disk.
@@ -228,7 +242,13 @@ pub(super) fn occupied_bytes(
 /// retention keeps its logs within that space.
 pub(super) fn bytes_within_space(start: &Start<'_>, experiment: &Experiment) -> f64 {
     let room = SPACE_FRACTION * start.host.free_bytes as f64;
-    match occupied_bytes(start, experiment, experiment.segment_bytes) <= room {
+    let own = &start.record.settings;
+    let retained = match settings::size(own, "retention_bytes") {
+        None if own.contains_key("retention_bytes") => f64::INFINITY,
+        bytes => bytes.unwrap_or(0) as f64,
+    };
+    let retained = on_fullest_disk(start, f64::from(REPLICAS * experiment.partitions) * retained);
+    match occupied_bytes(start, experiment, experiment.segment_bytes) + retained <= room {
         true => f64::INFINITY,
         false => room / on_fullest_disk(start, 1.0),
     }

@@ -19,7 +19,7 @@ use crate::studies::shared::settings::is_of_load;
 use crate::studies::shared::start::Start;
 
 /// The bytes that a workload allows for the framing of a batch with one record.
-const BATCH_OVERHEAD_BYTES: u64 = 128;
+pub(super) const BATCH_OVERHEAD_BYTES: u64 = 128;
 const SHARED_STEPS: &str = "# A survey runs the two cells of each rate at the same time.\n";
 pub(super) const STEADY_NAME: &str = "survey-steady";
 
@@ -112,6 +112,8 @@ impl<'a> Builder<'a> {
         let batch_bytes = u64::from(experiment.record_bytes) + BATCH_OVERHEAD_BYTES;
         if batch_bytes > Cluster::message_bytes_max().default as u64 {
             keys.insert("message_bytes_max", show_size(batch_bytes));
+        } else if experiment.segment_bytes < Cluster::message_bytes_max().default as u64 {
+            keys.insert("message_bytes_max", show_size(experiment.segment_bytes));
         }
         // An idempotent producer cannot use `acks=1`, and the halves of a step differ in nothing else.
         let of_file = options.survey.setup.producers.keys().into_iter();

@@ -18,6 +18,10 @@ use crate::studies::shared::stored::Record;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::workloads::{Part, Site};
 
+/// The shortest time between two commits of a log that a plan assumes, in milliseconds. The value is
+/// a convention.
+const COMMIT_MS_MIN: f64 = 0.5;
+
 /// The factor by which a run that lacks disk space is repeatedly shortened until it fits. Two cuts
 /// halve it.
 const SHORTENING_FACTOR: f64 = 0.7;
@@ -65,7 +69,12 @@ impl Planner<'_> {
     /// Returns the mean bytes per second that a run of `part` writes, and the bytes that its runs
     /// together write before any load.
     pub(super) fn writes(&self, part: Part) -> Result<(f64, f64)> {
-        let workload = self.workload(part, VERDICT_S_MIN)?;
+        let mut workload = self.workload(part, VERDICT_S_MIN)?;
+        // The batches of several producers can make a log commit once for each sync, instead of
+        // once for each linger.
+        let (load, sync_ms) = (&mut workload.load, self.record.drive.sync_ms().unwrap_or(0.0));
+        let commit = std::time::Duration::from_secs_f64(sync_ms.max(COMMIT_MS_MIN) / 1e3);
+        load.linger = commit.clamp(load.linger / load.producers.max(1), load.linger);
         let (cells, peak) = (workload.cells(), self.peak_bytes_per_s());
         let bytes: f64 = cells.iter().map(|cell| cost::of_cell(&workload, cell, peak).bytes).sum();
         let copies = self.record.drive.amplification();

@@ -175,8 +175,13 @@ impl<'a> Runner<'a> {
     fn keep(&mut self, part: Part, run_s: f64, workload: &Workload, session: &mut dyn Repeats) {
         let mut bytes = cost::fixed_bytes(workload) + session.warm_up_bytes();
         for (cell, repeats) in session.cells() {
-            bytes +=
-                repeats.iter().map(|run| cost::written_bytes(workload, &cell, run)).sum::<f64>();
+            // Batches that share a sync share its padding. The counters correct too low a count.
+            let most = match self.machine().written_bytes() {
+                Some(_) => cost::of_cell(workload, &cell, f64::INFINITY).bytes,
+                None => f64::INFINITY,
+            };
+            let each = repeats.iter().map(|run| cost::written_bytes(workload, &cell, run));
+            bytes += each.map(|bytes| bytes.min(most)).sum::<f64>();
         }
         self.count_writes(bytes);
         let (text, record) = (self.planner().text(part, run_s), &mut self.start.record);

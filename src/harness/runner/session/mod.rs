@@ -201,20 +201,24 @@ impl Session {
             (self.measurements.machine.clone(), self.slices.write_backs.len());
         match self.attempt(blocks, stop, say) {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
-                self.measurements
-                    .warnings
-                    .push(Warning::background(format!("a repeat was measured again: {error}")));
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
-                self.stop_clusters();
-                // The new clusters reuse these folder names, and fail to start if old data remains.
-                for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
-                    let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
-                    let _ = remove_tree(cluster.path());
-                }
+                self.start_over(&error);
                 self.attempt(blocks, stop, say)
             }
             outcome => outcome,
+        }
+    }
+
+    /// Removes the clusters after the lost connection `error`, so that new ones can be started.
+    fn start_over(&mut self, error: &RunError) {
+        let warning = Warning::background(format!("a repeat was measured again: {error}"));
+        self.measurements.warnings.push(warning);
+        self.stop_clusters();
+        // The new clusters reuse these folder names, and fail to start if old data remains.
+        for cluster in fs::read_dir(self.folder.path()).into_iter().flatten().flatten() {
+            let _ = self.hosts.as_ref().map(|hosts| hosts.remove(&cluster.path()));
+            let _ = remove_tree(cluster.path());
         }
     }
 

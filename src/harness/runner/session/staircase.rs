@@ -128,12 +128,30 @@ impl Stairs for Staircase {
             *cell.expect("every step has both kinds of producer")
         });
         let (round, is_first) = (self.rounds, session.measurements.is_empty());
-        let outcome = session.with_run(stop, &|_| {}, |run| {
-            if is_first {
-                devices::attach(run)?;
+        let attempt = |session: &mut Session| {
+            session.with_run(stop, &|_| {}, |run| {
+                if is_first {
+                    devices::attach(run)?;
+                }
+                run.with_cluster(&block, 0, round, |cells| cells.share_step(&block, &halves))
+            })
+        };
+        let machine = session.measurements.machine.clone();
+        let outcome = match attempt(session) {
+            Err(error) if error.is_connection_lost() && !stop.load(Ordering::Relaxed) => {
+                let all = &mut session.measurements;
+                for cell in &halves {
+                    all.repeats[cell.index].truncate(round);
+                    all.storage[cell.index].truncate(round);
+                    all.evidence[cell.index].truncate(round);
+                    all.readers[cell.index].truncate(round);
+                }
+                all.machine = machine;
+                session.start_over(&error);
+                attempt(session)
             }
-            run.with_cluster(&block, 0, round, |cells| cells.share_step(&block, &halves))
-        });
+            outcome => outcome,
+        };
         if let Err(RunError::Cluster(ClusterError::Child(error))) = &outcome {
             session.measurements.note_death(error);
         }
