@@ -109,6 +109,9 @@ pub(crate) fn run_on(
     let death = runner.stairs.iter().find_map(|stairs| stairs.death());
     let death = death.map(|how| SurveyError::Node(how.to_owned()));
     run.error = death.or(measured.err()).filter(|_| !runner.is_interrupted());
+    if let Some(error) = run.error.take_if(|_| run.survey.results.is_empty()) {
+        return Err(error);
+    }
     if let Some(error) = &run.error {
         run.survey.record.note_ending(&with_sources(error));
     }
