@@ -141,8 +141,13 @@ fn a_staircase_gives_curves_that_are_drawn_compared_and_gated() {
         assert_eq!(result.cells.len(), workload.cells().len(), "{name}");
         assert!(result.cells.iter().all(|cell| cell.repeats.len() as u64 == rounds), "{name}");
     }
-    let gate = ackmark(&["gate", "--baseline", survey, survey, "--allow", "debug-build"]);
+    let history = folder.join("history");
+    let path = history.to_str().unwrap();
+    let gate = ackmark(&["gate", "--history", path, "--record", survey, "--allow", "debug-build"]);
     assert_eq!(gate.status.code(), Some(0), "{gate:?}");
+    let recorded = fs::read_to_string(history.join("survey.jsonl")).unwrap();
+    assert!(recorded.contains("survey-fsync-steps: acks=1 fsync"), "{recorded}");
+    assert!(!recorded.contains("survey-fsync-maximum"), "{recorded}");
 }
 
 #[test]
@@ -244,8 +249,9 @@ fn stored(survey: &str) -> serde_json::Value {
 
 #[test]
 fn a_limit_below_any_round_trip_fails() {
-    let (output, survey, _folder) =
-        verdict("--need 200/s --p99 10us --budget 16s --record-bytes 8KiB --partitions 3");
+    let (output, survey, _folder) = verdict(
+        "--need 200/s --p99 10us --budget 16s --record-bytes 8KiB --partitions 3 --linger 0ms",
+    );
     let verdict = &stored(&survey)["summary"]["verdict"];
     assert_eq!(verdict["need"]["bytes_per_s"], 1_638_400.0);
     assert_eq!(verdict["modes"].as_array().unwrap().len(), 1, "{verdict}");
@@ -329,7 +335,7 @@ fn a_capacity_is_found_up_to_its_bound_and_followed_by_the_gate() {
 fn a_verdict_that_is_known_beforehand_runs_no_load() {
     for (options, status, words) in [
         ("--need 900GB/s --max-write 2GB", 1, "The disk alone writes"),
-        ("--need 20/s --p99 1s --budget 30s --max-write 2GB", 5, "--budget 80s"),
+        ("--need 20/s --p99 1s --budget 30s --max-write 2GB", 5, "--budget 90s"),
     ] {
         let (output, survey, _folder) = verdict(options);
         assert_eq!(output.status.code(), Some(status), "{output:?}");
