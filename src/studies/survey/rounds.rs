@@ -45,8 +45,8 @@ const GUESS_FRACTION: f64 = 0.5;
 /// The most padding that a step is expected to write before it has run, as a fraction of the
 /// maximum.
 const PADDING_FRACTION: f64 = 0.06;
-/// The seconds for starting and stopping a cluster, until that has been timed. Fitted on a virtual
-/// disk.
+/// The seconds for starting and stopping a cluster, until that has been timed. The value is a
+/// convention.
 const CLUSTER_S: f64 = 0.7;
 /// The most rounds after which the disk's speed is probed again, and the seconds that each probe
 /// takes. The probes get at most `PROBES_FRACTION` of what is left.

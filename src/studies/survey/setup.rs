@@ -21,8 +21,9 @@ use crate::studies::shared::start::Start;
 
 /// The most sides of a survey. With more, the default budget would be too short for three rounds.
 pub(crate) const SIDES_MAX: usize = 6;
-/// The producers for each thread of the load generator, and the fewest on any machine. With the
-/// Java client's five requests in flight, so many saturate the brokers. Fitted on a virtual disk.
+/// The producers for each thread of the load generator, and the fewest on any machine. With five
+/// requests in flight each, 16 producers saturated the brokers on two CPUs and a virtual disk. The
+/// number for each thread is a convention.
 const PRODUCERS_PER_THREAD: u32 = 4;
 const PRODUCERS_MIN: u32 = 16;
 /// The longest time, in seconds, that the disk may need for all requests that can be in flight.
@@ -34,9 +35,9 @@ const SEGMENTS_PER_MAXIMUM: f64 = 3.0;
 /// The smallest segment, in bytes, unless space is short. With smaller ones, a maximum would mostly
 /// measure the rolls.
 const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
-/// The segments that a log can have on the disk: the retained one, the spare ones, and two that are
+/// The segments that a log can have on the disk: the retained one, the spare ones, and those that are
 /// overdue for deletion.
-const SEGMENTS_PER_LOG: u64 = 3 + segments::SPARE_SEGMENTS;
+const SEGMENTS_PER_LOG: u64 = 1 + segments::SPARE_SEGMENTS + segments::OVERDUE_SEGMENTS;
 /// One staircase may fill this fraction of the free space.
 const SPACE_FRACTION: f64 = 0.5;
 /// The least free space, in bytes. With less, a maximum would be over before it had begun.
