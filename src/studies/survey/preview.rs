@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicBool;
 
-use super::rounds::Runner;
+use super::runner::Runner;
 use super::setup::{self, Only};
 use super::steady;
 use crate::analysis::report::words::{counted, listed};

@@ -3,7 +3,7 @@
 
 use super::experiment::Side;
 use super::findings::Bounded;
-use super::rounds::Runner;
+use super::runner::Runner;
 use super::setup;
 use super::workloads::STEADY_NAME;
 use crate::analysis::results::revision;
