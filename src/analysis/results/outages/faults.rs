@@ -62,34 +62,64 @@ fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
     by_role.or(by_id).or(of_kind().next())
 }
 
-/// Names the outage that `faults` make up, such as `one follower stops`. Returns `None` if a fault
-/// is neither the loss of a node or a link nor a throttled disk, or if it targets a leader or a
-/// group coordinator.
+/// Names the outage that `faults` make up, such as `one follower stops`, with one clause for all
+/// faults that have the same [`words`]. Returns `None` if a fault has none.
 fn name(faults: &[&Fault]) -> Option<String> {
-    let clause = |alike: &[&Fault]| {
-        let (one, several) = match (alike[0].kind, alike[0].target) {
-            (FaultKind::Pause, _) => ("stops", "stop"),
-            (FaultKind::Kill, _) => ("dies", "die"),
-            (FaultKind::Stop, _) => ("shuts down", "shut down"),
-            (FaultKind::SlowWrite(_), _) => ("writes slowly", "write slowly"),
-            (FaultKind::Cut, _) => ("is cut", "are cut"),
-            (FaultKind::CutHeartbeats, _) => ("drops heartbeats", "drop heartbeats"),
-            _ => return None,
-        };
-        let noun = match alike[0].target {
-            Target::Link(_) => "link",
-            Target::Node(Role::Follower) => "follower",
-            Target::Node(Role::Broker(_) | Role::AnyBroker) => "broker",
-            Target::Node(Role::Controller(_) | Role::StandbyController) => "controller",
-            Target::Node(Role::ActiveController) => {
-                return Some(format!("the active controller {one}"));
-            }
-            Target::Node(Role::Leader | Role::GroupCoordinator) => return None,
-        };
-        Some(counted(alike.len(), noun, (one, several)))
+    let mut groups: Vec<(Words, Vec<&Fault>)> = Vec::new();
+    for &fault in faults {
+        let own = words(fault)?;
+        match groups.iter().position(|(known, _)| *known == own) {
+            Some(index) => groups[index].1.push(fault),
+            None => groups.push((own, vec![fault])),
+        }
+    }
+    let clauses: Vec<String> = groups.iter().map(|(words, alike)| clause(*words, alike)).collect();
+    Some(clauses.join(" and "))
+}
+
+/// The noun for a fault's target, and the singular and the plural of its verb.
+type Words = (&'static str, (&'static str, &'static str));
+
+/// Returns the words for `fault`, or `None` if it is neither the loss of a node or a link nor a
+/// throttled disk, or if it targets a leader or a group coordinator.
+fn words(fault: &Fault) -> Option<Words> {
+    let verb = match fault.kind {
+        FaultKind::Pause => ("stops", "stop"),
+        FaultKind::Kill => ("dies", "die"),
+        FaultKind::Stop => ("shuts down", "shut down"),
+        FaultKind::SlowWrite(_) => ("writes slowly", "write slowly"),
+        FaultKind::Cut => ("is cut", "are cut"),
+        FaultKind::CutHeartbeats => ("drops heartbeats", "drop heartbeats"),
+        _ => return None,
     };
-    let clauses = faults.chunk_by(|a, b| a.kind == b.kind && a.target == b.target).map(clause);
-    Some(clauses.collect::<Option<Vec<_>>>()?.join(" and "))
+    let noun = match fault.target {
+        Target::Link(_) => "link",
+        Target::Node(Role::Follower) => "follower",
+        Target::Node(Role::Broker(_) | Role::AnyBroker) => "broker",
+        Target::Node(Role::Controller(_) | Role::StandbyController) => "controller",
+        Target::Node(Role::ActiveController) => "active controller",
+        Target::Node(Role::Leader | Role::GroupCoordinator) => return None,
+    };
+    Some((noun, verb))
+}
+
+/// Returns a clause for the faults `alike`, such as `3 brokers shut down one after another`.
+fn clause((noun, verb): Words, alike: &[&Fault]) -> String {
+    if alike[0].target == Target::Node(Role::ActiveController) {
+        return format!("the {noun} {}", verb.0);
+    }
+    // A node that is named by its id counts once, whereas a role may be another node each time.
+    let is_new = |index: &usize| {
+        let target = alike[*index].target;
+        !matches!(target, Target::Node(Role::Broker(_) | Role::Controller(_)))
+            || alike[..*index].iter().all(|earlier| earlier.target != target)
+    };
+    let count = (0..alike.len()).filter(is_new).count();
+    let are_apart = |pair: &[&Fault]| {
+        pair[0].lasts.is_some_and(|lasts| pair[0].at + lasts <= pair[1].at)
+    };
+    let is_rolling = count > 1 && alike.windows(2).all(are_apart);
+    counted(count, noun, verb) + if is_rolling { " one after another" } else { "" }
 }
 
 /// Returns the name of the event in which `count` followers are paused.
@@ -103,5 +133,40 @@ fn counted(count: usize, noun: &str, (singular, plural): (&str, &str)) -> String
         1 => format!("one {noun} {singular}"),
         2 => format!("two {noun}s {plural}"),
         _ => format!("{count} {noun}s {plural}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::config::workload::FaultKind::{Kill, Stop};
+    use crate::kafka::types::BrokerId;
+
+    /// Names the event of faults that last 2 s, each given by its kind, broker and start in seconds.
+    fn named(faults: &[(FaultKind, i32, u64)]) -> String {
+        let fault = |&(kind, id, at_s): &(FaultKind, i32, u64)| Fault {
+            kind,
+            target: Target::Node(Role::Broker(BrokerId(id))),
+            at: Duration::from_secs(at_s),
+            every: None,
+            lasts: Some(Duration::from_secs(2)),
+        };
+        let faults: Vec<Fault> = faults.iter().map(fault).collect();
+        name(&faults.iter().collect::<Vec<_>>()).unwrap()
+    }
+
+    #[test]
+    fn alike_faults_share_one_clause_that_counts_each_broker_once() {
+        let rolling = [(Stop, 1, 1), (Stop, 2, 3), (Stop, 3, 5), (Stop, 1, 7)];
+        assert_eq!(named(&rolling[..1]), "one broker shuts down");
+        assert_eq!(named(&rolling[..3]), "3 brokers shut down one after another");
+        assert_eq!(named(&rolling), "3 brokers shut down one after another");
+        assert_eq!(named(&[(Stop, 1, 1), (Stop, 2, 2)]), "two brokers shut down");
+        assert_eq!(
+            named(&[(Stop, 1, 1), (Kill, 2, 1), (Stop, 3, 1)]),
+            "two brokers shut down and one broker dies"
+        );
     }
 }
