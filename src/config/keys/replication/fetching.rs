@@ -66,6 +66,17 @@ impl Fetching {
 }
 
 impl Cluster {
+    /// Returns the value that `kafka_properties` gives the property `name`, if that is a number.
+    pub(crate) fn kafka_number(&self, name: &str) -> Option<u64> {
+        self.kafka_properties.iter().find(|(key, _)| key == name)?.1.parse().ok()
+    }
+
+    /// Returns the number of fetchers with which a Kafka that the run starts copies from one leader.
+    pub(crate) fn kafka_fetchers(&self) -> u32 {
+        let set = self.kafka_number(FETCHERS_PROPERTY).and_then(|count| u32::try_from(count).ok());
+        set.unwrap_or(self.fetching.unwrap_or(Fetching::KAFKA).fetchers).max(1)
+    }
+
     /// Returns the properties of the socket buffers that the kernel sizes for a Kafka on this
     /// machine, as it does for ackmark's brokers. Kafka's default sizes hold hardly more than one TCP
     /// segment of the loopback interface, which throttles it severalfold. The workload's own sizes,
@@ -89,6 +100,16 @@ mod tests {
         assert_eq!(Fetching::KAFKA.connection_bytes_per_s(Duration::ZERO), None);
         let tuned = Fetching { socket_buffer_bytes: None, ..Fetching::KAFKA };
         assert_eq!(tuned.connection_bytes_per_s(round_trip), None);
+    }
+
+    #[test]
+    fn kafka_s_fetchers_are_those_of_its_properties_or_else_of_the_limits() {
+        let mut cluster = Cluster::plain();
+        assert_eq!(cluster.kafka_fetchers(), 1);
+        cluster.fetching = Some(Fetching { fetchers: 3, ..Fetching::KAFKA });
+        assert_eq!(cluster.kafka_fetchers(), 3);
+        cluster.kafka_properties = vec![(FETCHERS_PROPERTY.to_owned(), "6".to_owned())];
+        assert_eq!(cluster.kafka_fetchers(), 6);
     }
 
     #[test]

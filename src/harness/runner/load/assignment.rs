@@ -7,6 +7,7 @@
 
 use crate::config::workload::{Cluster, Site};
 use crate::kafka::types::BrokerId;
+use crate::kafka::types::striping::thread_of;
 
 /// Returns one replica list per broker, each spanning as many zones as it can.
 ///
@@ -38,6 +39,21 @@ pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId
     (0..brokers.len()).map(led_by).collect()
 }
 
+/// Returns one of the replica `lists` for each partition of a topic on Apache Kafka, so that each
+/// leader's partitions are spread evenly over a follower's `fetchers`.
+///
+/// Kafka gives partition `p` to the fetcher `(31 * hash(topic) + p) % fetchers`. If the leaders took
+/// turns too, and the two counts had a common factor, some fetchers would get none of a leader's
+/// partitions. ackmark's brokers avoid that in their choice of a shard, and need leaders in turn.
+pub(super) fn across_fetchers(
+    lists: &[Vec<BrokerId>],
+    partitions: u32,
+    fetchers: u32,
+) -> Vec<Vec<BrokerId>> {
+    let list_of = |partition: usize| thread_of(partition, lists.len(), fetchers as usize);
+    (0..partitions as usize).map(|partition| lists[list_of(partition)].clone()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -54,6 +70,24 @@ mod tests {
             let cluster = Workload::from_text("t.toml".as_ref(), &text).unwrap().cluster;
             let expected: Vec<_> = expected.iter().map(|ids| ids.map(BrokerId).to_vec()).collect();
             assert_eq!(assignment(&cluster, true), expected, "{keys}");
+        }
+    }
+
+    #[test]
+    fn on_kafka_the_leaders_and_each_leader_s_fetchers_get_equal_numbers_of_partitions() {
+        let is_even =
+            |counts: &[u32]| counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1;
+        for (brokers, fetchers) in (1..=6_usize).flat_map(|b| (1..=9_usize).map(move |f| (b, f))) {
+            let lists: Vec<_> = (0..brokers).map(|id| vec![BrokerId(id as i32)]).collect();
+            let placed = across_fetchers(&lists, 120, fetchers as u32);
+            assert_eq!(placed[..brokers], lists[..]);
+            let (mut led, mut fetched) = (vec![0; brokers], vec![vec![0; fetchers]; brokers]);
+            for (partition, replicas) in placed.iter().enumerate() {
+                let leader = replicas[0].0 as usize;
+                led[leader] += 1;
+                fetched[leader][partition % fetchers] += 1;
+                assert!(is_even(&led) && is_even(&fetched[leader]), "{fetched:?}");
+            }
         }
     }
 

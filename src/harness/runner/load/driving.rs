@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::assignment::assignment;
+use super::assignment::{across_fetchers, assignment};
 use super::long_outage::{LongOutage, place_leaders};
 use super::subscribers::Subscribers;
 use super::{BlockRun, Run};
@@ -20,7 +20,7 @@ use crate::harness::runner::plan::cell;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::run::RunError;
 use crate::kafka::types::striping::Stripe;
-use crate::kafka::types::{Acks, ErrorCode};
+use crate::kafka::types::{Acks, ErrorCode, SystemKind};
 use crate::load::client::cluster_view::unfenced;
 use crate::load::client::current_load::{CurrentLoad, WatchedLoad};
 use crate::load::client::gauges::LoadGauges;
@@ -87,6 +87,10 @@ impl BlockRun<'_, '_> {
             if self.method().follows_long_outage {
                 place_leaders(&mut spec, &workload.faults);
             }
+            if self.system.seen().is_some_and(|cluster| cluster.system() == SystemKind::Kafka) {
+                let fetchers = workload.cluster.kafka_fetchers();
+                spec.assignment = across_fetchers(&spec.assignment, spec.partitions, fetchers);
+            }
         }
         (spec, controls)
     }
@@ -117,6 +121,7 @@ impl BlockRun<'_, '_> {
         tap.stalls = Arc::new(Finders::new(wait_limit));
         tap.consumed_seconds = self.method().times_reads.then(Default::default);
         tap.longest_read_ns = self.method().follows_long_outage.then(Default::default);
+        tap.light_reads = self.method().follows_long_outage.then(Default::default);
         let tap = Arc::new(tap);
         let (spec, mut controls) = self.complete_spec(spec);
         controls.tap = Arc::clone(&tap);
