@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::config::host_limits::memory_bytes;
 use crate::config::keys::factor::{Factor, Level};
 use crate::config::keys::replication::factors::Factors;
+use crate::config::setup::brokers::{DAY_MS, SHARED};
 use crate::config::units::{show_duration, show_size};
 use crate::kafka::types::{DurabilityMode, SystemKind};
 
@@ -19,10 +20,14 @@ const LEVEL_WINDOW: Duration = Duration::from_secs(5);
 const HEAP_BYTES_MAX: u64 = 6 << 30;
 
 /// If the workload runs Kafka, sets the keys that it leaves out to the values of an ordinary Kafka
-/// deployment, and adds a note for each. `is_set` takes a `table.key`.
+/// deployment, and adds a note for each. If it runs nothing else, its timeouts become those with
+/// which Kafka runs. `is_set` takes a `table.key`.
 pub(super) fn apply_defaults(workload: &mut Workload, is_set: impl Fn(&str) -> bool) {
     if !workload.matrix.systems.contains(&SystemKind::Kafka) {
         return;
+    }
+    if workload.matrix.systems.iter().all(|system| *system == SystemKind::Kafka) {
+        workload.cluster = with_kafka_timeouts(&workload.cluster);
     }
     let Workload { cluster, load, notes, .. } = workload;
     if !is_set(IN_FLIGHT_KEY) {
@@ -40,6 +45,26 @@ pub(super) fn apply_defaults(workload: &mut Workload, is_set: impl Fn(&str) -> b
         let default = format!("{}, by this host's memory", show_size(cluster.kafka_heap_bytes));
         notes.push(Note::KafkaDefault { key: HEAP_KEY, default });
     }
+}
+
+/// Returns `cluster` with the timeouts of its `kafka_properties`, which Kafka gets in place of the
+/// equivalent keys. They are limited to the range that `fit_control` gives those keys.
+fn with_kafka_timeouts(cluster: &Cluster) -> Cluster {
+    let mut kafka = cluster.clone();
+    for (property, key, _) in SHARED {
+        let timeout = match key {
+            "replica_fetch_wait_max" => &mut kafka.replica_fetch_wait_max,
+            "replica_fetch_backoff" => &mut kafka.replica_fetch_backoff,
+            "replica_lag_time_max" => &mut kafka.replica_lag_time_max,
+            "session_timeout" => &mut kafka.session_timeout,
+            "heartbeat_interval" => &mut kafka.heartbeat_interval,
+            _ => continue,
+        };
+        if let Some(ms) = cluster.kafka_number(property) {
+            *timeout = Duration::from_millis(ms.clamp(1, DAY_MS));
+        }
+    }
+    kafka
 }
 
 const IN_FLIGHT_KEY: &str = "load.in_flight_max";
@@ -107,6 +132,15 @@ pub(super) fn problem(workload: &Workload) -> Option<String> {
     if cluster.controllers != 1 {
         return Some("kafka is started with one controller: cluster.controllers must be 1".into());
     }
+    let kafka = with_kafka_timeouts(cluster);
+    if kafka.heartbeat_interval >= kafka.session_timeout {
+        return Some(format!(
+            "with cluster.kafka_properties, kafka's heartbeat interval of {} is not shorter than \
+             its session timeout of {}",
+            show_duration(kafka.heartbeat_interval),
+            show_duration(kafka.session_timeout)
+        ));
+    }
     let is_of_processes = |kind: FaultKind| {
         matches!(
             kind,
@@ -156,6 +190,31 @@ mod tests {
     }
 
     #[test]
+    fn a_workload_of_kafka_alone_has_the_timeouts_of_its_properties() {
+        let timeouts_ms = |systems: &str| {
+            let text = format!(
+                "name = 'n'\nmatrix.system = [{systems}]\n[cluster]\nsession_timeout = '5s'\n\
+                 kafka_properties = 'broker.session.timeout.ms=18000,replica.lag.time.max.ms=10000,\
+                 broker.heartbeat.interval.ms=300,replica.fetch.wait.max.ms=40,\
+                 replica.fetch.backoff.ms=50'"
+            );
+            let cluster = Workload::from_text(Path::new("n.toml"), &text).unwrap().cluster;
+            [
+                cluster.session_timeout,
+                cluster.replica_lag_time_max,
+                cluster.heartbeat_interval,
+                cluster.replica_fetch_wait_max,
+                cluster.replica_fetch_backoff,
+            ]
+            .map(|timeout| timeout.as_millis())
+        };
+        assert_eq!(timeouts_ms("'kafka'"), [18_000, 10_000, 300, 40, 50]);
+        for systems in ["'ackmark'", "'ackmark', 'kafka'"] {
+            assert_eq!(timeouts_ms(systems), [5_000, 30_000, 2_000, 500, 1_000]);
+        }
+    }
+
+    #[test]
     fn what_kafka_lacks_is_refused_where_it_is_asked_for() {
         let told = |matrix: &str, rest: &str| {
             let text = format!(
@@ -169,6 +228,7 @@ mod tests {
             ("durability = [\"direct\"]", "", "not durability direct"),
             ("hwm_gate = [\"kip966\", \"legacy\"]", "", "does not know matrix.hwm_gate"),
             ("", "[cluster]\ncontrollers = 3", "must be 1"),
+            ("", "[cluster]\nkafka_properties = 'broker.session.timeout.ms=2000'", "not shorter"),
             (
                 "",
                 "[[fault]]\nkind = \"disk-full\"\ntarget = \"leader\"\nat = \"1s\"",

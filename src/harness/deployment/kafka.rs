@@ -24,6 +24,7 @@ use super::layout;
 
 /// The cluster id: 16 bytes in URL-safe Base64, as Kafka writes UUIDs.
 const CLUSTER_ID: &str = "YWNrbWFyay1rYWZrYS0wMQ";
+const CONTROLLER_NAME: &str = "controller";
 /// The controller's JVM heap, in bytes. It can be small because a benchmark's cluster has little
 /// metadata.
 const CONTROLLER_HEAP_BYTES: u64 = 256 << 20;
@@ -162,6 +163,12 @@ impl Nodes<'_> {
     /// Writes the controller's properties, waits for Kafka's storage tool to format its directory,
     /// and returns the command that starts it.
     pub(super) fn controller(&self) -> Result<Launch, ClusterError> {
+        let file = self.write_controller_properties()?;
+        self.format(&file)?;
+        Ok(self.launch(CONTROLLER_NAME, &file, self.controller, CONTROLLER_HEAP_BYTES))
+    }
+
+    fn write_controller_properties(&self) -> Result<PathBuf, ClusterError> {
         let listen = self.controller;
         let mut own = vec![
             ("process.roles", "controller".to_owned()),
@@ -174,10 +181,16 @@ impl Nodes<'_> {
             self.controller_relay_address
                 .map(|door| ("advertised.listeners", format!("CONTROLLER://{door}"))),
         );
-        let (name, id) = ("controller", BrokerId(CONTROLLER_NODE_ID));
-        let file = self.write_properties(name, id, &own)?;
-        self.format(&file)?;
-        Ok(self.launch(name, &file, listen, CONTROLLER_HEAP_BYTES))
+        // The controller obeys some of the user's timeouts, such as the brokers' session timeout,
+        // and ignores the others. The remaining properties may be invalid for a controller.
+        let is_time = |key: &str| matches!(key.rsplit('.').next(), Some("ms" | "seconds"));
+        own.extend(self.user_properties().filter(|(key, _)| is_time(key)));
+        self.write_properties(CONTROLLER_NAME, BrokerId(CONTROLLER_NODE_ID), &own)
+    }
+
+    fn user_properties(&self) -> impl Iterator<Item = (&str, String)> {
+        let properties = self.settings.kafka_properties.iter().chain(&self.jars.unstored.0);
+        properties.map(|(key, value)| (key.as_str(), value.clone()))
     }
 
     /// Writes a broker's properties, prepares its directory and returns the command that starts it.
@@ -205,8 +218,7 @@ impl Nodes<'_> {
             ]),
         }
         own.extend(self.settings.zones.of(id).map(|zone| ("broker.rack", zone.to_owned())));
-        let properties = self.settings.kafka_properties.iter().chain(&self.jars.unstored.0);
-        own.extend(properties.map(|(key, value)| (&**key, value.clone())));
+        own.extend(self.user_properties());
         let limits = self.settings.fetching.into_iter().flat_map(Fetching::kafka_properties);
         let kernel_sized = self.settings.kernel_sized_buffers().map(|key| (key, "-1".to_owned()));
         for (key, value) in limits.chain(kernel_sized) {
@@ -458,6 +470,28 @@ mod tests {
         ] {
             assert!(lines.contains(&line), "no {line} in\n{told}");
         }
+    }
+
+    #[test]
+    fn the_controller_gets_the_times_among_the_user_s_properties_and_nothing_else() {
+        let directory = tempfile::tempdir().expect("a temporary folder");
+        let text = "name = 'n'\ncluster.kafka_properties = 'broker.session.timeout.ms=18000,\
+                    leader.imbalance.check.interval.seconds=5,num.io.threads=4'";
+        let workload = Workload::from_text(Path::new("n.toml"), text).expect("a good one");
+        let unstored = UnstoredProperties::default();
+        let jars = &Jars { folder: PathBuf::from("jars"), version: String::new(), unstored };
+        let (settings, controller) = (&workload.cluster, SocketAddr::from(([127, 0, 0, 1], 9093)));
+        let folder = directory.path();
+        let nodes = Nodes { jars, folder, settings, controller, controller_relay_address: None };
+        let file = nodes.write_controller_properties().expect("a writable folder");
+        let told = fs::read_to_string(file).expect("it was written");
+        let values = |key: &str| -> Vec<String> {
+            let prefix = format!("{key}=");
+            told.lines().filter_map(|line| line.strip_prefix(&prefix)).map(str::to_owned).collect()
+        };
+        assert_eq!(values("broker.session.timeout.ms"), ["18000"]);
+        assert_eq!(values("leader.imbalance.check.interval.seconds"), ["5"]);
+        assert!(values("num.io.threads").is_empty(), "{told}");
     }
 
     #[test]
