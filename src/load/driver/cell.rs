@@ -152,7 +152,7 @@ impl<'a> CellRun<'a> {
                     .with_gauges(role.shared.gauges.clone())
             }),
             trackers: Trackers::new(role, spec.partitions),
-            fetched: Fetched::new(spec, &role.shared.topic),
+            fetched: Fetched::new(spec, &role.shared.topic, &role.shared.tap),
             known_marks: KnownMarks::default(),
             load_read_at: MonotonicTime::ZERO,
             recorder,

@@ -14,6 +14,7 @@ use crate::load::client::gauges::Intake;
 use crate::load::driver::known_marks::KnownMarks;
 use crate::load::driver::mark;
 use crate::load::driver::recorder::Recorder;
+use crate::load::driver::tap::LightRead;
 use crate::load::driver::tracker::{Received, Tracker};
 use crate::runtime::engine::ConnectionId;
 
@@ -67,6 +68,9 @@ pub(super) fn take_in(
             }
             if found.is_some_and(mark::is_of_load) {
                 intake.load_records += records;
+            } else if let Some(oldest) = found.and_then(mark::timed_light_due) {
+                let partition = partition.partition;
+                recorder.tap.read_light(LightRead { partition, oldest, records, at: received });
             } else if found.is_some() {
                 intake.reported.extend(mark::reported_spans(batch));
             }

@@ -12,6 +12,7 @@ use crate::kafka::wire::FetchPartitionResponse;
 use crate::load::driver::mark;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
+use crate::load::driver::tap::Tap;
 use crate::runtime::measure::evidence::ConsumerEvidence;
 
 /// The most distinct causes of unreadable data that are kept. The number is limited because their
@@ -33,7 +34,7 @@ pub(super) struct Fetched {
 }
 
 impl Fetched {
-    pub(super) fn new(spec: &CellSpec, topic: &StandingTopic) -> Fetched {
+    pub(super) fn new(spec: &CellSpec, topic: &StandingTopic, tap: &Tap) -> Fetched {
         Fetched {
             start_offsets: (0..spec.partitions as usize)
                 .map(|partition| topic.end_offset(partition).0)
@@ -41,7 +42,7 @@ impl Fetched {
             high_watermarks: vec![None; spec.partitions as usize],
             measured: MonotonicTime::ZERO..MonotonicTime::ZERO,
             committed_in_time: 0,
-            own_seed: topic.is_shared().then_some(spec.seed),
+            own_seed: (topic.is_shared() || tap.light_reads.is_some()).then_some(spec.seed),
             evidence: ConsumerEvidence { is_present: spec.consume, ..Default::default() },
         }
     }
@@ -80,7 +81,7 @@ impl Fetched {
 
     /// Subtracts `records` of other producers, fetched at `at`, from `committed_in_time`, from
     /// which this load's rate of committed records is computed. Does nothing outside the measured
-    /// period, or on a topic that the run created.
+    /// period, or on a topic to which only this load writes.
     pub(super) fn skip(&mut self, records: u64, at: MonotonicTime) {
         if self.own_seed.is_some() && self.measured.contains(&at) {
             self.committed_in_time = self.committed_in_time.saturating_sub(records);

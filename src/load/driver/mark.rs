@@ -21,6 +21,8 @@ const CELL_BITS: u64 = u32::MAX as u64;
 const AMONG_OTHERS: u64 = 0x6d69_7865 << 32;
 /// The seed of a [`report_batch`], whose lower half is that of no load.
 const REPORT: u64 = 0x7370_616e << 32;
+/// The seed of the light clients' records whose delivery is timed. Its lower half is that of no load.
+const TIMED_LIGHT: u64 = 0x6c69_7465 << 32;
 
 /// Returns the mark of `batch` (the payload header of its first record), or `None` if ackmark did
 /// not write the batch.
@@ -55,11 +57,23 @@ pub(crate) fn sibling_seed(seed: u64) -> u64 {
     seed ^ CELL_BITS
 }
 
-/// Returns whether `mark` belongs to a batch of a generated load, and not to a [`keyless_batch`] or
-/// a [`report_batch`].
+/// Returns whether `mark` belongs to a batch of a generated load, and not to a light client's, a
+/// [`keyless_batch`] or a [`report_batch`].
 #[inline]
 pub(super) fn is_of_load(mark: PayloadHeader) -> bool {
     mark.seed & CELL_BITS != 0
+}
+
+/// Marks `value` as that of a light client, which writes to the load's partitions, and which was to
+/// send it at `due`. If `is_timed`, the load's consumer reports when it receives the record.
+pub(crate) fn write_light(value: &mut [u8], due: MonotonicTime, is_timed: bool) {
+    let seed = if is_timed { TIMED_LIGHT } else { 0 };
+    Payload::new(seed, value.len(), 0.0).write_header(0, due, value);
+}
+
+/// Returns the intended send time in `mark`, if that belongs to a timed batch of a light client.
+pub(super) fn timed_light_due(mark: PayloadHeader) -> Option<MonotonicTime> {
+    (mark.seed == TIMED_LIGHT).then_some(mark.intended)
 }
 
 /// Returns the smallest batch that is recognised as ackmark's. Its single record has no key, and
@@ -127,6 +141,20 @@ mod tests {
         assert!(!is_of_load(of(&batch).unwrap()));
         assert_eq!(reported_spans(&batch), spans);
         assert_eq!(reported_spans(&single_record(0, &[0; 24])), []);
+    }
+
+    #[test]
+    fn a_light_record_is_no_part_of_a_load_and_no_other_record_is_timed_as_one() {
+        let (due, mut value) = (MonotonicTime(7), [0; 100]);
+        for is_timed in [true, false] {
+            write_light(&mut value, due, is_timed);
+            let mark = payload::parse_header(&value).unwrap();
+            assert_eq!((author(Some(mark)), is_of_load(mark)), (Author::Ackmark, false));
+            assert_eq!(timed_light_due(mark), is_timed.then_some(due));
+        }
+        for seed in [1, TIMED_LIGHT + 1, REPORT] {
+            assert_eq!(timed_light_due(of(&single_record(seed, &[])).unwrap()), None);
+        }
     }
 
     #[test]

@@ -2,13 +2,13 @@
 //! whole topic): the progress of the load, and the times at which a backlog was read.
 //!
 //! Hot path: a few atomic operations per batch, and only in a cell with a backlog or a long outage.
-//! The lock is taken once, at the end.
+//! A lock is taken at the end, and for each batch of a long outage's light clients.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use crate::kafka::types::MonotonicTime;
+use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::load::driver::backpressure::Backpressure;
 use crate::load::driver::outcome::{CellOutcome, Interval};
 use crate::load::driver::timeline::Slicer;
@@ -44,6 +44,19 @@ pub(crate) struct Tap {
     /// The highest latency, in nanoseconds, of the batches that were consumed since it was last
     /// taken, if that is to be watched.
     pub(crate) longest_read_ns: Option<AtomicU64>,
+    /// The light clients' batches that the consumers have received, if such clients write to the
+    /// load's partitions. Those of one partition are in the order of its log.
+    pub(crate) light_reads: Option<Mutex<Vec<LightRead>>>,
+}
+
+/// The delivery of a light client's batch to the load's consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LightRead {
+    pub(crate) partition: PartitionId,
+    /// The intended send time of the batch's first record.
+    pub(crate) oldest: MonotonicTime,
+    pub(crate) records: u64,
+    pub(crate) at: MonotonicTime,
 }
 
 /// The latencies of each ten-second reporting interval, and the effect of reading a backlog on the
@@ -86,6 +99,12 @@ impl Tap {
     pub(crate) fn take_longest_read(&self) -> Option<Duration> {
         let longest_ns = self.longest_read_ns.as_ref()?.swap(0, Ordering::Relaxed);
         (longest_ns > 0).then(|| Duration::from_nanos(longest_ns))
+    }
+
+    /// Takes the deliveries of the light clients' batches.
+    pub(crate) fn take_light_reads(&self) -> Vec<LightRead> {
+        let Some(reads) = &self.light_reads else { return Vec::new() };
+        std::mem::take(&mut *reads.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Takes the collected samples, which are complete once the cell has ended.
@@ -191,6 +210,12 @@ impl TapWriter {
             slice.batches += 1;
             slice.records += u64::from(dues.records());
             slice.acknowledged.record_batch(dues.iter(), at);
+        }
+    }
+
+    pub(super) fn read_light(&self, read: LightRead) {
+        if let Some(reads) = &self.tap.light_reads {
+            reads.lock().unwrap_or_else(PoisonError::into_inner).push(read);
         }
     }
 

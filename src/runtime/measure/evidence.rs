@@ -79,7 +79,7 @@ pub(crate) struct LongOutageEvidence {
     pub(crate) incomplete_ns: Option<u64>,
     /// Whether the ISRs were full and the readers on time when the load ended.
     pub(crate) has_recovered: bool,
-    /// The light producer's writes to a topic with the load's min ISR, and their reads.
+    /// The light producer's writes to the loaded partitions, and their reads.
     pub(crate) writes: Vec<Range<u64>>,
     pub(crate) reads: Vec<Range<u64>>,
     /// The same producer's writes to a topic with min ISR 1.

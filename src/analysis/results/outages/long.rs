@@ -47,7 +47,7 @@ pub(crate) struct LongOutageDetails {
     pub(crate) rejoin_waits_ns: Option<(u64, u64)>,
     /// The median latency of the light producer's writes before the outage, in nanoseconds.
     pub(crate) healthy_writes_ns: Option<u64>,
-    /// The light producer's writes to a topic with the load's replicas and min ISR.
+    /// The light producer's writes to the loaded partitions.
     pub(crate) writes: Option<HoldUp>,
     /// The delivery of those writes to a consumer.
     pub(crate) reads: Option<HoldUp>,

@@ -1,11 +1,15 @@
 //! The light `acks=all` clients that run beside the load of a long outage.
 //!
-//! The load generator writes to one topic with one `acks` setting. These clients show what the same
-//! outage does to a producer that writes to two topics. Like Kafka's Java producer, they put the
-//! batches for one broker into one request. One request is in flight, because Kafka handles a
-//! connection's requests one after another anyway. Latency counts from the intended send time.
-//! Each client serves one partition of its topics, and follows that partition's leader.
+//! The load generator writes with one `acks` setting. These producers show what the same outage
+//! does to `acks=all` writes to the loaded partitions, and to a producer that writes to a second
+//! topic too. Like Kafka's Java producer, they put the batches for one broker into one request. One
+//! request is in flight, because Kafka handles a connection's requests one after another anyway.
+//! Latency counts from the intended send time. Each producer serves one partition of its topics, and
+//! follows that partition's leader.
+//!
+//! The load's consumer reads their records, since a second consumer would fetch the load again.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,14 +18,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::kafka::record::{self, BatchBuilder};
-use crate::kafka::types::{Acks, ErrorCode, Offset, PartitionId, TopicId};
-use crate::kafka::wire::{
-    FetchPartition, FetchRequest, FetchTopic, ProducePartition, ProduceRequest, ProduceTopic,
-    TopicRef, millis,
-};
+use crate::kafka::record::BatchBuilder;
+use crate::kafka::types::{Acks, ErrorCode, MonotonicTime, PartitionId};
+use crate::kafka::wire::{ProducePartition, ProduceRequest, ProduceTopic, millis};
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::cluster_view::leader_address;
+use crate::load::driver::mark;
+use crate::load::driver::tap::{LightRead, Tap};
 use crate::runtime::measure::clock;
 
 /// The time between two records of one topic, which is also the pause before a retry.
@@ -35,11 +38,8 @@ const VALUE_BYTES: usize = 100;
 const BATCH_RECORDS_MAX: usize = 140;
 /// The time beyond a request's own timeout for which its response is awaited.
 const RESPONSE_MARGIN: Duration = Duration::from_secs(2);
-const FETCH_WAIT: Duration = Duration::from_millis(100);
-const FETCH_BYTES_MAX: i32 = 1 << 20;
-/// The newest versions that identify a topic by its name.
+/// The newest version that identifies a topic by its name.
 const PRODUCE_VERSION: i16 = 12;
-const FETCH_VERSION: i16 = 12;
 
 /// The time from the intended send until the acknowledgement or the delivery of each record, on the
 /// monotonic clock.
@@ -52,20 +52,22 @@ pub(super) struct LightClient<'a> {
     pub(super) bootstrap: SocketAddr,
     pub(super) partition: PartitionId,
     pub(super) request_timeout: Duration,
+    /// The progress of the load.
+    pub(super) tap: &'a Tap,
     pub(super) is_over: &'a AtomicBool,
 }
 
 /// What a leader did with a request.
-enum Reply<T> {
-    Served(T),
+enum Reply {
+    Served,
     /// The leader refused some of the request, as it does below min ISR.
     Refused,
     /// The broker does not lead the partition.
     NotLeader,
 }
 
-impl<T> Reply<T> {
-    fn of_error(error: ErrorCode) -> Reply<T> {
+impl Reply {
+    fn of_error(error: ErrorCode) -> Reply {
         match error {
             ErrorCode::NotLeaderOrFollower | ErrorCode::UnknownTopicOrPartition => Reply::NotLeader,
             _ => Reply::Refused,
@@ -78,7 +80,15 @@ struct Stream<'a> {
     topic: &'a str,
     /// The intended send time of the oldest record that is not acknowledged.
     oldest_ns: u64,
+    /// Whether the consumer times the records. It can do so for one stream in each partition.
+    is_timed: bool,
     waits: RecordWaits,
+}
+
+impl<'a> Stream<'a> {
+    fn new(topic: &'a str, oldest_ns: u64, is_timed: bool) -> Stream<'a> {
+        Stream { topic, oldest_ns, is_timed, waits: Vec::new() }
+    }
 }
 
 impl Stream<'_> {
@@ -86,14 +96,13 @@ impl Stream<'_> {
         (self.oldest_ns..=now_ns).step_by(INTERVAL_NS as usize)
     }
 
-    /// Encodes the oldest records that are due by `now_ns`. Each value begins with its intended
-    /// send time.
+    /// Encodes the oldest records that are due by `now_ns`.
     fn batch(&self, now_ns: u64) -> Bytes {
         let mut builder = BatchBuilder::default();
         builder.start(clock::wall_ms());
         for due_ns in self.due_by(now_ns).take(BATCH_RECORDS_MAX) {
             let mut value = [0; VALUE_BYTES];
-            value[..8].copy_from_slice(&due_ns.to_be_bytes());
+            mark::write_light(&mut value, MonotonicTime(due_ns), self.is_timed);
             builder.push(0, None, &value);
         }
         builder.finish()
@@ -112,13 +121,12 @@ impl LightClient<'_> {
     /// Writes to the partition of each of `topics` over one connection until the load is over, and
     /// returns each topic's waits. A record that was never acknowledged waits until the end.
     pub(super) fn produce<const N: usize>(self, topics: [&str; N]) -> [RecordWaits; N] {
+        self.await_load();
         let began_ns = clock::now().0;
-        let mut streams =
-            topics.map(|topic| Stream { topic, oldest_ns: began_ns, waits: Vec::new() });
+        let mut streams = topics.map(|topic| Stream::new(topic, began_ns, true));
         let mut connection = None;
         while !self.is_over.load(Ordering::Relaxed) {
-            let send = |client: &mut Client| self.send(client, &mut streams);
-            let is_accepted = self.with(topics[0], &mut connection, send).is_some();
+            let is_accepted = self.send_to_leader(topics[0], &mut connection, &mut streams);
             let now_ns = clock::now().0;
             let has_backlog = streams.iter().any(|stream| stream.oldest_ns <= now_ns);
             if !(has_backlog && is_accepted) {
@@ -141,14 +149,15 @@ impl LightClient<'_> {
         topics: [&str; 2],
         is_busy: impl Fn() -> bool,
     ) -> Option<Range<u64>> {
+        self.await_load();
         let (mut connection, mut waits) = (None, RecordWaits::new());
         while !self.is_over.load(Ordering::Relaxed) {
             let oldest_ns = clock::now().0;
-            let mut streams = topics.map(|topic| Stream { topic, oldest_ns, waits: Vec::new() });
+            let mut streams = topics.map(|topic| Stream::new(topic, oldest_ns, false));
             // Without a stream, the call only keeps the connection ready.
             let due = if is_busy() { &mut streams[..] } else { &mut [] };
-            let is_served = self.with(topics[0], &mut connection, |client| self.send(client, due));
-            if due.is_empty() || is_served.is_none() {
+            let is_served = self.send_to_leader(topics[0], &mut connection, due);
+            if due.is_empty() || !is_served {
                 thread::sleep(INTERVAL);
             }
             waits.append(&mut streams[1].waits);
@@ -156,13 +165,16 @@ impl LightClient<'_> {
         waits.into_iter().max_by_key(|wait| wait.end - wait.start)
     }
 
+    /// Waits until the load has begun, because the load generator creates the loaded topic.
+    fn await_load(self) {
+        while clock::now() < self.tap.measured_from() && !self.is_over.load(Ordering::Relaxed) {
+            thread::sleep(INTERVAL);
+        }
+    }
+
     /// Sends one request with the due records of all `streams`. The request counts as served if
     /// the leader acknowledged every batch.
-    fn send(
-        self,
-        client: &mut Client,
-        streams: &mut [Stream<'_>],
-    ) -> Result<Reply<()>, ClientError> {
+    fn send(self, client: &mut Client, streams: &mut [Stream<'_>]) -> Result<Reply, ClientError> {
         let sent_ns = clock::now().0;
         let topic = |stream: &Stream<'_>| ProduceTopic {
             name: stream.topic.to_owned().into(),
@@ -174,7 +186,7 @@ impl LightClient<'_> {
         let due = streams.iter().filter(|stream| stream.oldest_ns <= sent_ns);
         let topics: Vec<ProduceTopic> = due.map(topic).collect();
         if topics.is_empty() {
-            return Ok(Reply::Served(()));
+            return Ok(Reply::Served);
         }
         let request = ProduceRequest {
             transactional_id: None,
@@ -185,7 +197,7 @@ impl LightClient<'_> {
         };
         let response = client.request(PRODUCE_VERSION, request)?;
         let now_ns = clock::now().0;
-        let mut reply = Reply::Served(());
+        let mut reply = Reply::Served;
         for stream in streams {
             let own = response.topics.iter().filter(|topic| topic.name.as_str() == stream.topic);
             match own.flat_map(|topic| &topic.partitions).next().map(|one| one.error) {
@@ -197,57 +209,26 @@ impl LightClient<'_> {
         Ok(reply)
     }
 
-    /// Reads the partition of `topic` until the load is over, and returns its records' waits.
-    pub(super) fn consume(self, topic: &str) -> RecordWaits {
-        let (mut connection, mut offset, mut waits) = (None, Offset::ZERO, RecordWaits::new());
-        while !self.is_over.load(Ordering::Relaxed) {
-            match self.with(topic, &mut connection, |client| self.fetch(client, topic, offset)) {
-                Some(bytes) => offset = take_in(&bytes, &mut waits).unwrap_or(offset),
-                None => thread::sleep(INTERVAL),
-            }
-        }
-        waits
-    }
-
-    /// Returns the batches of the partition of `topic` from `offset` on.
-    fn fetch(
-        self,
-        client: &mut Client,
-        topic: &str,
-        offset: Offset,
-    ) -> Result<Reply<Vec<u8>>, ClientError> {
-        let partitions = vec![FetchPartition::plain(self.partition, offset, FETCH_BYTES_MAX)];
-        let topic = TopicRef { name: topic.to_owned().into(), id: TopicId::ZERO };
-        let topics = vec![FetchTopic { topic, partitions }];
-        let request = FetchRequest::plain(millis(FETCH_WAIT), FETCH_BYTES_MAX, topics);
-        let response = client.request(FETCH_VERSION, request)?;
-        Ok(match response.topics.iter().flat_map(|topic| &topic.partitions).next() {
-            Some(one) if one.error == ErrorCode::None => Reply::Served(one.records.concat()),
-            Some(one) => Reply::of_error(one.error),
-            None => Reply::Refused,
-        })
-    }
-
-    /// Calls `act` on `connection`, and returns what the leader served. If necessary, a connection
-    /// to the leader in `topic` is opened first. It is closed after an error, or if the leader has
-    /// changed.
-    fn with<T>(
+    /// Sends the due records of `streams` on `connection`, and returns whether the request was
+    /// served. If necessary, a connection to the leader in `topic` is opened first. It is closed
+    /// after an error, or if the leader has changed.
+    fn send_to_leader(
         self,
         topic: &str,
         connection: &mut Option<Client>,
-        act: impl FnOnce(&mut Client) -> Result<Reply<T>, ClientError>,
-    ) -> Option<T> {
+        streams: &mut [Stream<'_>],
+    ) -> bool {
         let Some(mut client) = connection.take().or_else(|| self.connect(topic)) else {
             thread::sleep(RECONNECT_BACKOFF);
-            return None;
+            return false;
         };
-        let served = match act(&mut client).ok()? {
-            Reply::Served(served) => Some(served),
-            Reply::Refused => None,
-            Reply::NotLeader => return None,
+        let is_served = match self.send(&mut client, streams) {
+            Ok(Reply::Served) => true,
+            Ok(Reply::Refused) => false,
+            Ok(Reply::NotLeader) | Err(_) => return false,
         };
         *connection = Some(client);
-        served
+        is_served
     }
 
     fn connect(self, topic: &str) -> Option<Client> {
@@ -256,42 +237,58 @@ impl LightClient<'_> {
     }
 }
 
-/// Adds the waits of the records in `bytes`, and returns the offset after the last batch. A record
-/// that a retry has duplicated counts only once.
-fn take_in(bytes: &[u8], waits: &mut RecordWaits) -> Option<Offset> {
-    let (now_ns, mut end) = (clock::now().0, None);
-    for (header, span) in record::batches(bytes).flatten() {
-        let records = record::records(&bytes[span]).into_iter().flatten().flatten();
-        for due_ns in records.filter_map(|one| one.value?.first_chunk().copied()) {
-            let due_ns = u64::from_be_bytes(due_ns);
-            if waits.last().is_none_or(|last| last.start < due_ns) {
-                waits.push(due_ns..now_ns);
-            }
-        }
-        end = Some(header.end_offset());
+/// Returns the wait of each record in the batches of `reads`. A record that a retry has duplicated
+/// counts only once.
+pub(super) fn read_waits(reads: &[LightRead]) -> RecordWaits {
+    let (mut waits, mut unread_from_ns) = (RecordWaits::new(), BTreeMap::<i32, u64>::new());
+    for read in reads {
+        let unread_ns = unread_from_ns.entry(read.partition.0).or_default();
+        let end_ns = read.oldest.0 + read.records * INTERVAL_NS;
+        let dues = (read.oldest.0.max(*unread_ns)..end_ns).step_by(INTERVAL_NS as usize);
+        waits.extend(dues.map(|due_ns| due_ns..read.at.0));
+        *unread_ns = end_ns.max(*unread_ns);
     }
-    end
+    waits
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kafka::record;
+    use crate::load::driver::payload::parse_header;
 
     #[test]
     fn a_backlog_is_sent_oldest_first_and_a_retried_record_is_read_once() {
-        let mut stream = Stream { topic: "t", oldest_ns: 7, waits: Vec::new() };
+        let mut stream = Stream::new("t", 7, true);
         let (early_ns, late_ns) = (7 + 2 * INTERVAL_NS, 7 + 199 * INTERVAL_NS);
-        let mut log = stream.batch(early_ns).to_vec();
+        let mut log = vec![stream.batch(early_ns)];
         for _ in 0..2 {
-            log.extend_from_slice(&stream.batch(late_ns));
+            log.push(stream.batch(late_ns));
             stream.acknowledge(late_ns, late_ns + 1);
         }
         let dues: Vec<u64> = (0..200).map(|index| 7 + index * INTERVAL_NS).collect();
         let starts = |waits: &RecordWaits| waits.iter().map(|wait| wait.start).collect::<Vec<_>>();
         assert_eq!(starts(&stream.waits), dues);
 
-        let mut read = Vec::new();
-        assert!(take_in(&log, &mut read).is_some());
-        assert_eq!(starts(&read), dues);
+        let read = |batch: &Bytes| LightRead {
+            partition: PartitionId(0),
+            oldest: parse_header(&record::first_value(batch).unwrap().unwrap()).unwrap().intended,
+            records: record::parse_batch(batch).unwrap().record_count.unsigned_abs().into(),
+            at: MonotonicTime(late_ns + 2),
+        };
+        let reads: Vec<LightRead> = log.iter().map(read).collect();
+        assert_eq!(starts(&read_waits(&reads)), dues);
+    }
+
+    #[test]
+    fn a_stalled_partition_s_records_count_although_newer_ones_of_another_were_read() {
+        let read = |partition: i32, oldest: u64, at: u64| LightRead {
+            partition: PartitionId(partition),
+            oldest: MonotonicTime(oldest * INTERVAL_NS),
+            records: 1,
+            at: MonotonicTime(at * INTERVAL_NS),
+        };
+        let waits = read_waits(&[read(0, 9, 10), read(1, 2, 150), read(1, 2, 160)]);
+        assert_eq!(waits, [9 * INTERVAL_NS..10 * INTERVAL_NS, 2 * INTERVAL_NS..150 * INTERVAL_NS]);
     }
 }

@@ -1,8 +1,9 @@
 //! Runs a cell in which brokers fail once for many seconds, under
 //! [`Method::follows_long_outage`](super::slices::Method::follows_long_outage).
 //!
-//! Beside the load and its faults, [`light_clients`] write and read with `acks=all`, and a thread
-//! samples the ISRs and the readers. [`course`] decides from those samples when the load ends.
+//! Beside the load and its faults, [`light_clients`] write to the loaded partitions with `acks=all`,
+//! and a thread samples the ISRs and the readers. [`course`] decides from those samples when the
+//! load ends.
 
 mod course;
 mod light_clients;
@@ -15,7 +16,7 @@ use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
 use self::course::{Course, Ending, Sample};
-use self::light_clients::LightClient;
+use self::light_clients::{LightClient, read_waits};
 use crate::config::workload::{Fault, FaultKind, Role, Target, Workload};
 use crate::harness::runner::inject::LoadOutcome;
 use crate::harness::runner::run::RunError;
@@ -73,16 +74,25 @@ fn faulty_broker(faults: &[Fault]) -> Option<BrokerId> {
     })
 }
 
-/// Spreads the leaders over all brokers if `faults` name a broker, and lets that broker lead the
-/// first partition, whose elections are timed. If they affect followers, broker 1 leads every
-/// partition.
+/// Spreads the leaders over all brokers if `faults` name a broker. If they affect followers, broker
+/// 1 leads every partition.
 pub(super) fn place_leaders(spec: &mut CellSpec, faults: &[Fault]) {
     if let Some(faulty) = faulty_broker(faults) {
-        spec.assignment.sort_by_key(|replicas| replicas.first() != Some(&faulty));
+        order_around(faulty, &mut spec.assignment, spec.partitions);
     } else {
         spec.assignment.retain(|replicas| replicas.first() == Some(&BrokerId(1)));
         spec.brokers = 1;
     }
+}
+
+/// Orders the replica `lists` so that `faulty` leads the first partition, whose elections are timed.
+/// It follows a single partition instead: the min-ISR gate holds a producer's connection, and a slow
+/// broker leaves the ISR, only in a partition whose leader stays.
+fn order_around(faulty: BrokerId, lists: &mut [Vec<BrokerId>], partitions: u32) {
+    lists.sort_by_key(|replicas| {
+        let position = replicas.iter().position(|id| *id == faulty);
+        if partitions == 1 { position.unwrap_or(0) == 0 } else { position != Some(0) }
+    });
 }
 
 /// Returns the period in which the busy producers write, for a broker that is told to stop at
@@ -98,33 +108,33 @@ impl LongOutage<'_> {
         &self,
         drive: impl FnOnce(&AtomicBool) -> Result<LoadOutcome, RunError>,
     ) -> Result<LoadOutcome, RunError> {
-        let [gated, other, separate] = &self.create_light_topics()?;
+        let [other, separate] = &self.create_idle_topics()?;
+        let (loaded, tap) = (&self.spec.topic, &*self.controls.tap);
         let (halt, is_over) = (&AtomicBool::new(false), &AtomicBool::new(false));
         let shrunk_at = &OnceLock::new();
         let (bootstrap, request_timeout) = (self.bootstrap, self.spec.request_timeout);
         thread::scope(|scope| {
             let _ending = SetOnDrop(is_over);
             let start_clients = |partition: PartitionId| {
-                let client = LightClient { bootstrap, partition, request_timeout, is_over };
-                let shared = move || client.produce([gated, other]);
+                let client = LightClient { bootstrap, partition, request_timeout, tap, is_over };
+                let shared = move || client.produce([loaded, other]);
                 let alone = move || client.produce([separate]);
                 Ok((
                     threads::start_in(scope, "light producer", shared)?,
                     threads::start_in(scope, "light producer", alone)?,
-                    threads::start_in(scope, "light consumer", move || client.consume(gated))?,
                 ))
             };
             let clients = (0..self.light_partitions()).map(PartitionId).map(start_clients);
             let clients: Vec<_> = clients.collect::<Result<_, _>>().map_err(RunError::Thread)?;
             let start_busy = |signal_at: Duration| {
-                // The broker that stops leads the first partition, so another leads the last.
+                // The broker that stops never leads the last of these partitions.
                 let partition = PartitionId(self.light_partitions() - 1);
-                let client = LightClient { bootstrap, partition, request_timeout, is_over };
+                let client = LightClient { bootstrap, partition, request_timeout, tap, is_over };
                 let is_busy = move || {
-                    let at = clock::now().since(self.controls.tap.measured_from());
+                    let at = clock::now().since(tap.measured_from());
                     busy_period(signal_at, shrunk_at.get().copied()).contains(&at)
                 };
-                let produce = move || client.produce_busily([gated, other], is_busy);
+                let produce = move || client.produce_busily([loaded, other], is_busy);
                 threads::start_in(scope, "busy producer", produce)
             };
             let stops = self.workload.faults.iter().filter(|fault| fault.kind == FaultKind::Stop);
@@ -137,41 +147,36 @@ impl LongOutage<'_> {
             let mut driven = drive(halt)?;
             is_over.store(true, Ordering::Relaxed);
             let mut evidence = join(watch);
-            for (shared, alone, reader) in clients {
+            for (shared, alone) in clients {
                 let ([writes, other_writes], [separate_writes]) = (join(shared), join(alone));
                 evidence.writes.extend(writes);
-                evidence.reads.extend(join(reader));
                 evidence.other_writes.extend(other_writes);
                 evidence.separate_writes.extend(separate_writes);
             }
+            evidence.reads = read_waits(&tap.take_light_reads());
             evidence.other_writes.extend(busy.into_iter().filter_map(join));
             driven.load.long_outage = Some(evidence);
             Ok(driven)
         })
     }
 
-    /// Returns the number of partitions of each light topic, which is one for each leader.
+    /// Returns the number of partitions that have light clients, which is one for each leader.
     fn light_partitions(&self) -> i32 {
-        self.spec.assignment.len().min(self.spec.partitions as usize) as i32
+        self.spec.brokers.min(self.spec.partitions as usize) as i32
     }
 
-    /// Creates the light clients' topics on the replicas of the load, and returns their names. The
-    /// first has the load's min ISR, and the other two have min ISR 1.
-    fn create_light_topics(&self) -> Result<[String; 3], RunError> {
+    /// Creates two topics with min ISR 1 on the replicas of the load's first partitions, and returns
+    /// their names.
+    fn create_idle_topics(&self) -> Result<[String; 2], RunError> {
         let spec = self.spec;
-        let names = ["gated", "other", "separate"].map(|role| format!("{}-{role}", spec.topic));
-        let topic = |(index, name): (usize, &String)| {
-            let mut settings = spec.topic_configs.clone();
-            if index > 0 {
-                settings.retain(|(key, _)| key != MIN_ISR_KEY);
-                settings.push((MIN_ISR_KEY.to_owned(), "1".to_owned()));
-            }
-            let topic =
-                creatable(name, (self.light_partitions(), spec.replication_factor), &settings);
-            assigned(topic, &self.spec.assignment)
-        };
+        let names = ["other", "separate"].map(|role| format!("{}-{role}", spec.topic));
+        let mut settings = spec.topic_configs.clone();
+        settings.retain(|(key, _)| key != MIN_ISR_KEY);
+        settings.push((MIN_ISR_KEY.to_owned(), "1".to_owned()));
+        let shape = (self.light_partitions(), spec.replication_factor);
+        let topic = |name: &String| assigned(creatable(name, shape, &settings), &spec.assignment);
         let mut client = Client::connect(&self.bootstrap.to_string(), spec.setup_timeout)?;
-        client.create_topics(names.iter().enumerate().map(topic).collect())?;
+        client.create_topics(names.iter().map(topic).collect())?;
         Ok(names)
     }
 
@@ -263,6 +268,16 @@ fn join<T>(thread: ScopedJoinHandle<'_, T>) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_faulty_broker_leads_the_first_of_several_partitions_and_follows_a_single_one() {
+        let first = |partitions: u32| {
+            let mut lists = [[2, 3], [3, 1], [1, 2]].map(|ids| ids.map(BrokerId).to_vec());
+            order_around(BrokerId(2), &mut lists, partitions);
+            [lists[0][0].0, lists[0][1].0]
+        };
+        assert_eq!([1, 2, 24].map(first), [[1, 2], [2, 3], [2, 3]]);
+    }
 
     #[test]
     fn the_busy_producers_write_from_before_the_signal_until_after_the_isrs_have_shrunk() {
