@@ -93,6 +93,10 @@ impl Input {
                 of_long_outage.get_or_insert((path, result));
                 continue;
             }
+            // The injected delay, and not the machine, decides the values of a slower controller.
+            if result.workload.name.starts_with(isr_cost::plan::SLOWER_WORKLOADS) {
+                continue;
+            }
             result.cells.retain(|cell| Variant::of(&cell.factors) == Some(Variant::Kip966));
             results.push((path, result));
         }

@@ -10,16 +10,16 @@ use crate::cli::exit::Failure;
 use crate::cli::survey::flags::{self, Rate};
 use crate::cli::survey::{budget, host_file, kafka};
 use crate::cli::{fetch_kafka, run, say};
-use crate::config::setup::brokers::PROPERTIES_KEY;
+use crate::config::setup::brokers::{PROPERTIES_KEY, SHARED};
 use crate::config::units::duration_from_str;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::long_outage::load::Adjustable;
 use crate::studies::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
-use crate::studies::isr_cost::outage::AWAY_MAX;
-use crate::studies::isr_cost::plan::Choices;
+use crate::studies::isr_cost::plan::{AWAY_MAX, Choices};
 use crate::studies::isr_cost::run::{Job, Measurement};
 use crate::studies::shared::request::{Options, Request};
+use crate::studies::shared::settings::{OF_KAFKA, is_of_load};
 use crate::studies::shared::system::System;
 use crate::studies::shared::workloads::mode_named;
 
@@ -34,14 +34,17 @@ const DEFAULT_LONG_OUTAGE: Duration = Duration::from_secs(20);
 const DEFAULT_RATE: Rate = Rate::Bytes(50_000_000);
 const DEFAULT_PARTITIONS: u32 = 24;
 const DEFAULT_RECORD_BYTES: u32 = 1_024;
+/// The keys of `[cluster]` that apply to Kafka, besides those in `SHARED` and `OF_KAFKA`.
+const ALSO_OF_KAFKA: &str = "controllers controller_rtt driver_zone idle_partitions pin zones \
+    zone_jitter zone_rtt metadata_append_linger";
 
 /// Measure the latency that the min-ISR gate and the wait for the controller add to acks=1 and
 /// acks=all
 ///
 /// Each cost is the difference between a cluster with both rules and the same cluster with one
-/// rule switched off. Many short outages under a light load resolve costs of a millisecond. A long
-/// outage for each --incident, under Kafka's default timeouts, then shows what the min-ISR gate costs
-/// at your load.
+/// rule switched off. Many short outages under a light load show how many of the controller's commits
+/// each client waits for. A long outage for each --incident, under Kafka's default timeouts, then
+/// shows what the min-ISR gate costs at your load.
 #[derive(Debug, Args)]
 pub struct IsrCostArguments {
     /// Directories on the disks to measure, assigned to the brokers round-robin. With one more
@@ -52,16 +55,20 @@ pub struct IsrCostArguments {
     /// Run only this measurement
     #[arg(long, value_name = "MEASUREMENT", ignore_case = true)]
     only: Option<Measurement>,
-    /// Durability modes of the brokers, separated by commas; O_DIRECT means direct-dsync. The
-    /// summary and the long outage use the first mode [default: fsync for the long outage;
-    /// page-cache, then fsync for the short outages]
-    #[arg(long, value_name = "MODES", value_delimiter = ',', ignore_case = true)]
+    /// Durability mode of the brokers; O_DIRECT means direct-dsync [default: fsync for the long
+    /// outage, and page-cache for the short outages]
+    #[arg(long, value_name = "MODE", value_delimiter = ',', ignore_case = true)]
     #[arg(value_parser = flags::mode_parser())]
     durability: Vec<String>,
-    /// How long the followers are paused in each short outage, 200ms to 5s [default: 200ms, or
-    /// longer for slow disks and controllers]
+    /// How long the followers are paused in each short outage, 200ms to 5s; their lag limit follows
+    /// from it [default: 200ms, or longer for slow disks and controllers]
     #[arg(long, value_name = "TIME", value_parser = outage)]
     outage: Option<Duration>,
+    /// Also run the short outages with controllers whose commits take this much longer, separated by
+    /// commas; 0ms adds none [default: 5ms,25ms,100ms, as far as they fit]
+    #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = controller_delay)]
+    #[arg(conflicts_with = "null_test")]
+    controller_delay: Vec<Duration>,
     /// Number of replicas of each partition, 1 to 9, each on its own broker
     #[arg(long, value_name = "N", default_value_t = 3)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=REPLICAS_MAX))]
@@ -73,8 +80,8 @@ pub struct IsrCostArguments {
     /// 25 ms
     #[arg(long)]
     kafka_controller: bool,
-    /// Set a key of the generated workloads' cluster or load table, such as commit_delay=5ms; may
-    /// be repeated. replica_lag_time_max and retention_bytes apply only to the short outages
+    /// Set a key of the generated workloads' cluster or load table, such as zone_rtt=2ms; may be
+    /// repeated. The brokers' timeouts, such as replica_lag_time_max, apply only to the long outage
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     set: Vec<(String, String)>,
     /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the
@@ -145,6 +152,12 @@ fn outage(text: &str) -> Result<Duration, String> {
     allowed.contains(&away).then_some(away).ok_or("must be 200ms to 5s".to_owned())
 }
 
+fn controller_delay(text: &str) -> Result<Duration, String> {
+    let delay = duration_from_str(text)?;
+    let is_allowed = delay <= AWAY_MAX && delay.subsec_nanos().is_multiple_of(1_000_000);
+    is_allowed.then_some(delay).ok_or("must be whole milliseconds, and fit into an outage".to_owned())
+}
+
 fn long_outage(text: &str) -> Result<Duration, String> {
     let outage = duration_from_str(text)?;
     let allowed = "must be 12s to 5m; use --outage for the short outages";
@@ -177,7 +190,7 @@ fn setting(text: &str) -> Result<(String, String), String> {
 impl IsrCostArguments {
     /// Returns what to measure, and tells the user about flags that have no effect.
     pub(super) fn job(&self) -> Result<Job, Failure> {
-        let (choices, long) = (self.choices(), &self.long);
+        let (choices, long) = (self.choices()?, &self.long);
         let only = match long.system {
             System::Kafka => {
                 self.check_for_kafka(&choices)?;
@@ -185,14 +198,14 @@ impl IsrCostArguments {
             }
             _ => self.only,
         };
-        for flag in self.idle_flags(only, &choices) {
+        self.check_applied(only, &choices).map_err(Failure::unusable)?;
+        for flag in self.idle_flags(only) {
             say(&format!("{flag} has no effect, because its measurement is not selected."));
         }
         let rate = long.rate.unwrap_or(DEFAULT_RATE);
         rate.question("--rate").inspect(|question| say(question));
         let record_bytes = long.record_bytes.unwrap_or(DEFAULT_RECORD_BYTES);
-        let properties =
-            choices.settings.get(PROPERTIES_KEY).filter(|_| long.system == System::Kafka);
+        let properties = choices.settings.get(PROPERTIES_KEY);
         let long = LongChoices {
             outage: long.long_outage.unwrap_or(DEFAULT_LONG_OUTAGE),
             bytes_per_s: rate.bytes_per_s("--rate", record_bytes.into(), long.system)?,
@@ -207,65 +220,88 @@ impl IsrCostArguments {
             },
             lowered: None,
         };
-        let incidents = self.incidents()?;
+        let incidents = self.incidents();
         Ok(Job { choices, long, incidents, only, has_budget: self.budget.is_some() })
     }
 
-    /// Returns each incident that the user named once, without those that the system does not allow.
-    fn incidents(&self) -> Result<Vec<Incident>, Failure> {
-        let named = Incident::ALL.into_iter().filter(|one| self.long.incident.contains(one));
-        let (refused, allowed): (Vec<Incident>, Vec<Incident>) =
-            named.partition(|one| *one == Incident::SlowDisk && self.long.system == System::Kafka);
-        let reason = "only ackmark's brokers can emulate a slow disk";
-        if !refused.is_empty() {
-            if allowed.is_empty() {
-                return Err(Failure::unusable(format!(
-                    "--system kafka: not supported with --incident slow-disk, because {reason}"
-                )));
-            }
-            say(&format!("The slow disk is left out, because {reason}."));
-        }
-        Ok(allowed)
+    /// Returns each incident that the user named once.
+    fn incidents(&self) -> Vec<Incident> {
+        Incident::ALL.into_iter().filter(|one| self.long.incident.contains(one)).collect()
     }
 
     fn default_budget(&self) -> Duration {
-        let named = Incident::ALL.iter().filter(|one| self.long.incident.contains(one)).count();
-        let incidents = named.max(Incident::DEFAULT.len()) as u32;
+        let incidents = self.incidents().len().max(Incident::DEFAULT.len()) as u32;
         match self.long.system {
             System::Kafka => KAFKA_INCIDENT_BUDGET * incidents,
             _ => SHORT_BUDGET + INCIDENT_BUDGET * incidents,
         }
     }
 
-    fn choices(&self) -> Choices {
-        let mut modes = Vec::new();
-        for mode in self.durability.iter().filter_map(|name| mode_named(name)) {
-            if !modes.contains(&mode) {
-                modes.push(mode);
-            }
+    fn choices(&self) -> Result<Choices, Failure> {
+        let mut modes = self.durability.iter().filter_map(|name| mode_named(name));
+        let mode = modes.next();
+        if modes.any(|other| Some(other) != mode) {
+            return Err(Failure::unusable(
+                "--durability: must be one mode; run isr-cost once for each".to_owned(),
+            ));
         }
-        Choices {
-            modes,
+        let mut delays = self.controller_delay.clone();
+        delays.retain(|delay| !delay.is_zero());
+        delays.sort_unstable();
+        delays.dedup();
+        Ok(Choices {
+            mode,
             outage: self.outage,
+            controller_delays: (!self.controller_delay.is_empty()).then_some(delays),
             replication_factor: self.replication_factor,
             min_isr: self.min_isr.unwrap_or(self.replication_factor.min(2)),
             has_kafka_controller: self.kafka_controller,
             is_null_test: self.null_test,
             settings: self.set.iter().cloned().collect(),
+        })
+    }
+
+    /// Fails if the measurements that `only` selects would not apply one of the `choices`.
+    fn check_applied(&self, only: Option<Measurement>, choices: &Choices) -> Result<(), String> {
+        let (settings, is_kafka) = (&choices.settings, self.long.system == System::Kafka);
+        let has_incidents = only != Some(Measurement::ShortOutages);
+        let has_short_outages = only != Some(Measurement::LongOutage) && self.replication_factor > 1;
+        if choices.controller_delays.is_some() && !has_short_outages {
+            let advice = "for the long outage on ackmark's brokers, use --set commit_delay";
+            return Err(format!("--controller-delay: needs the short outages; {advice}"));
         }
+        if let Some(key) = choices.timeout_key().filter(|_| !has_incidents) {
+            let reason = "the short outages derive their timeouts from --outage";
+            return Err(format!("--set {key}: needs the long outage, because {reason}"));
+        }
+        let properties = settings.get(PROPERTIES_KEY).map_or("", String::as_str);
+        let names = || properties.split(',').filter_map(|pair| Some(pair.split_once('=')?.0.trim()));
+        for key in settings.keys().map(String::as_str) {
+            let property = SHARED.iter().find(|row| row.1 == key).map(|row| row.0);
+            let is_listed = ALSO_OF_KAFKA.split(' ').any(|listed| listed == key);
+            let is_for_both = property.is_some() || is_of_load(key) || is_listed;
+            let problem = match (OF_KAFKA.contains(&key), is_kafka) {
+                _ if key == "retention_bytes" && has_incidents => {
+                    "could delete the long outage's backlog; add --only short-outages"
+                }
+                (true, false) => "needs --system kafka",
+                (false, true) if !is_for_both => "only ackmark's brokers have this setting",
+                _ if names().any(|name| Some(name) == property) => {
+                    "kafka_properties sets it too; remove one of them"
+                }
+                _ => continue,
+            };
+            return Err(format!("--set {key}: {problem}"));
+        }
+        Ok(())
     }
 
     /// Returns the flags that were given although `only` leaves their measurement out.
-    fn idle_flags(&self, only: Option<Measurement>, choices: &Choices) -> Vec<&'static str> {
-        let (long, is_set) = (&self.long, |key| choices.settings.contains_key(key));
+    fn idle_flags(&self, only: Option<Measurement>) -> Vec<&'static str> {
+        let long = &self.long;
         let flags = match only {
             None => Vec::new(),
-            Some(Measurement::LongOutage) => vec![
-                ("--outage", self.outage.is_some()),
-                ("--set replica_lag_time_max", is_set("replica_lag_time_max")),
-                ("--set retention_bytes", is_set("retention_bytes")),
-                ("A second mode of --durability", choices.modes.len() > 1),
-            ],
+            Some(Measurement::LongOutage) => vec![("--outage", self.outage.is_some())],
             Some(Measurement::ShortOutages) => vec![
                 ("--incident", !long.incident.is_empty()),
                 ("--long-outage", long.long_outage.is_some()),
@@ -280,11 +316,15 @@ impl IsrCostArguments {
     }
 
     fn check_for_kafka(&self, choices: &Choices) -> Result<(), Failure> {
-        let is_direct = choices.modes.first().copied().is_some_and(DurabilityMode::is_direct);
+        let is_direct = choices.mode.is_some_and(DurabilityMode::is_direct);
         let conflicts = [
             (
                 self.only == Some(Measurement::ShortOutages),
                 "--only short-outages, which switch off rules that Kafka always follows",
+            ),
+            (
+                self.long.incident.contains(&Incident::SlowDisk),
+                "--incident slow-disk, because only ackmark's brokers can emulate a slow disk",
             ),
             (self.hosts.is_some(), "--hosts, because Kafka is started on this machine only"),
             (self.kafka_controller, "--kafka-controller, because Kafka is started with one voter"),
@@ -331,6 +371,46 @@ mod tests {
 
     use super::*;
     use crate::config::units::show_duration;
+
+    fn job(flags: &str) -> Result<Job, String> {
+        let command = IsrCostArguments::augment_args(Command::new("isr-cost"));
+        let words = ["isr-cost", "."].into_iter().chain(flags.split_whitespace());
+        let matches = command.try_get_matches_from(words).map_err(|error| error.to_string())?;
+        let arguments = IsrCostArguments::from_arg_matches(&matches).unwrap();
+        arguments.job().map_err(|failure| failure.message)
+    }
+
+    #[test]
+    fn a_setting_that_would_not_be_applied_is_refused_and_its_neighbour_is_not() {
+        let properties = "--system kafka --set kafka_properties=broker.session.timeout.ms=6000";
+        for (allowed, further, phrase) in [
+            ("--set replica_lag_time_max=10s", "--only short-outages", "needs the long outage"),
+            ("--only short-outages", "--set session_timeout=18s", "needs the long outage"),
+            ("--controller-delay 20ms", "--only long-outage", "needs the short outages"),
+            ("--controller-delay 20ms", "--replication-factor 1", "needs the short outages"),
+            ("--controller-delay 1ms", "--controller-delay 1500us", "whole milliseconds"),
+            ("--durability fsync", "--durability page-cache", "must be one mode"),
+            ("--set zone_rtt=2ms --system kafka", "--set commit_delay=5ms", "only ackmark's"),
+            ("--set commit_delay=5ms", "--set kafka_heap_bytes=1GiB", "needs --system kafka"),
+            (properties, "--set session_timeout=18s", "kafka_properties sets it too"),
+            ("--system kafka --incident crash", "--incident slow-disk", "not supported with"),
+            ("--only long-outage", "--set retention_bytes=1GiB", "--only short-outages"),
+        ] {
+            assert_eq!(job(allowed).err(), None, "{allowed}");
+            let refusal = job(&format!("{allowed} {further}")).err().unwrap_or_default();
+            assert!(refusal.contains(phrase), "{allowed} {further}: {refusal}");
+        }
+        job("--only short-outages --set retention_bytes=1GiB").unwrap();
+        job(&format!("{properties} --set replica_lag_time_max=10s")).unwrap();
+    }
+
+    #[test]
+    fn the_controller_delays_are_sorted_and_zero_adds_none() {
+        let delays = |flags: &str| job(flags).unwrap().choices.controller_delays;
+        let expected = [2, 20].map(Duration::from_millis).to_vec();
+        assert_eq!(delays("--controller-delay 20ms,0ms,2ms,20ms"), Some(expected));
+        assert_eq!([delays("--controller-delay 0ms"), delays("")], [Some(Vec::new()), None]);
+    }
 
     #[test]
     fn the_help_names_the_default_budget() {

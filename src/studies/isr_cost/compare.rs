@@ -38,17 +38,6 @@ struct LongOutages {
     new: Option<LongOutage>,
 }
 
-impl LongOutages {
-    fn new(incident: Incident, records: [&Record; 2]) -> LongOutages {
-        let [base, new] = records.map(|record| record.incident(incident).cloned());
-        LongOutages { incident, base, new }
-    }
-
-    fn sides(&self) -> [Option<&LongOutage>; 2] {
-        [self.base.as_ref(), self.new.as_ref()]
-    }
-}
-
 /// One cost that both results have. The flattened fields are those of the new result.
 #[derive(Debug, Serialize)]
 struct Pair {
@@ -84,7 +73,7 @@ fn different_settings(records: [&Record; 2]) -> Vec<String> {
             ("replication_factor", plan.replication_factor.to_string()),
             ("min_isr", plan.min_isr.to_string()),
             ("outage", format!("{}ms", plan.outage_ms)),
-            ("replica_lag_time_max", format!("{}ms", plan.lag_limit_ms)),
+            ("lag limit of the short outages", format!("{}ms", plan.lag_limit_ms)),
             ("null_test", plan.null_test.to_string()),
         ];
         settings.extend(chosen.map(|(key, value)| (key.to_owned(), value)));
@@ -115,14 +104,17 @@ impl Comparison {
         let warnings = [("BASE", base), ("NEW", new)].into_iter().flat_map(|(side, record)| {
             record.warnings.iter().map(move |warning| format!("{side}: {warning}"))
         });
-        let incidents =
-            Incident::ALL.into_iter().map(|incident| LongOutages::new(incident, [base, new]));
+        let of = |incident: Incident| {
+            let [base, new] = [base, new].map(|record| record.incident(incident).cloned());
+            LongOutages { incident, base, new }
+        };
+        let incidents = Incident::ALL.map(of).into_iter();
         Comparison {
             base: paths[0].display().to_string(),
             new: paths[1].display().to_string(),
             different_settings: different_settings([base, new]),
             costs: new.findings.costs.iter().filter_map(pair).collect(),
-            long_outage: LongOutages::new(Incident::Freeze, [base, new]),
+            long_outage: of(Incident::Freeze),
             incidents: incidents.filter(|pair| pair.base.is_some() || pair.new.is_some()).collect(),
             warnings: warnings.collect(),
         }
@@ -138,8 +130,8 @@ impl Comparison {
 
     fn blocks(&self) -> Vec<Block> {
         let changed = self.costs.iter().filter(|pair| pair.changed).count();
-        let sides = self.incidents.iter().map(LongOutages::sides);
-        let of_long: Vec<String> = sides.filter_map(long_outage::compare::headline).collect();
+        let pairs = self.incidents.iter().map(|pair| [pair.base.as_ref(), pair.new.as_ref()]);
+        let of_long: Vec<_> = pairs.clone().filter_map(long_outage::compare::headline).collect();
         let whose = if self.incidents.is_empty() { "" } else { " of the short outages" };
         let of_short = match (changed, self.costs.len()) {
             (_, 0) if !of_long.is_empty() => None,
@@ -170,8 +162,8 @@ impl Comparison {
             Block::Labelled(sides.map(|(label, path)| (label.to_owned(), path.clone())).into()),
             Block::List(self.different_settings.clone()),
         ];
-        for pair in &self.incidents {
-            blocks.push(long_outage::compare::table(pair.incident, pair.sides()).into());
+        for (pair, sides) in self.incidents.iter().zip(pairs) {
+            blocks.push(long_outage::compare::table(pair.incident, sides).into());
         }
         blocks.extend([table.into(), Block::Warnings(self.warnings.clone())]);
         blocks

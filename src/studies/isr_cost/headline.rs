@@ -1,164 +1,206 @@
-//! Writes the opening sentences on the short measurement of `isr-cost`, which give each rule's cost
-//! in the first durability mode.
+//! Writes the two opening sentences of `isr-cost`, one on each rule, and the sentence on what the
+//! rules cost with all replicas in sync.
 
-use super::plan::Situation;
-use super::stored::{Cost, Record};
+use super::findings::{self, Finding, Occasion};
+use super::long_outage::stored::{LongClient, LongOutage};
+use super::long_outage::summary::{overload, when};
+use super::plan::{RATE_PER_S, Situation};
+use super::stored::{Curve, Record};
 use crate::analysis::report::rule_costs::milliseconds;
-use crate::analysis::results::rule_costs::{Client, EVENTS_MIN, Finding, Rule, Statistic};
+use crate::analysis::report::words::{capitalised, listed};
+use crate::analysis::results::rule_costs::{
+    Client, EVENTS_MIN, Finding as Conclusion, Rule, Statistic,
+};
+use crate::studies::shared::summary::number;
 
-/// The headline states a rule's largest added latency together with those that are within this
-/// factor of it, as one range.
+/// The costs of the short measurement that are within this factor of each other are stated as one
+/// range.
 const ALIKE_FACTOR: f64 = 3.0;
 
 /// The limit of any claim about `acks=all`, which a measurement with one partition cannot show.
-const OTHER_PARTITIONS: &str = "Under Kafka's released rules, the gate also holds a producer's \
-    acks=all writes to its other partitions.";
+const OTHER_PARTITIONS: &str = "; under Kafka's released rules, it also holds a producer's \
+    acks=all writes to its other partitions";
 
-/// Returns the values that a headline may mention.
-fn mentionable(record: &Record) -> Vec<&Cost> {
-    let costs = record.findings.costs.iter().filter(|cost| cost.durability == record.first_mode());
-    // A few slow records decide a p99, so the headline mentions a p99 only if it shows a cost.
-    costs
-        .filter(|cost| cost.statistic != Statistic::P99 || cost.added.finding == Finding::Cost)
-        .collect()
-}
-
-/// Returns the range of milliseconds that the wait for the controller adds to an ISR change, if that
-/// was found to be a cost.
-pub(super) fn controller_wait_ms(record: &Record) -> Option<String> {
-    let is_wait = |cost: &&Cost| {
-        (cost.rule, cost.statistic, cost.added.finding)
-            == (Rule::ControllerWait, Statistic::Held, Finding::Cost)
-    };
-    let waits_ms: Vec<f64> =
-        mentionable(record).into_iter().filter(is_wait).map(added_ms).collect();
-    (!waits_ms.is_empty()).then(|| span(waits_ms.into_iter()))
-}
-
-/// Says what the two rules cost with all replicas in sync, if that was measured often enough.
-pub(super) fn in_sync(record: &Record) -> Option<String> {
-    let mut costs = mentionable(record);
-    costs.retain(|cost| cost.situation == Situation::Healthy);
-    if costs.is_empty() || are_too_few(&costs) {
-        return None;
-    }
-    let of_rule = |rule: Rule| {
-        let is_own = |cost: &&Cost| cost.rule == rule && cost.added.finding == Finding::Cost;
-        let own: Vec<&Cost> = costs.iter().copied().filter(is_own).collect();
-        (!own.is_empty()).then(|| format!("The {} adds {}.", name(rule), clause(&own)))
-    };
-    // Only a p99 that shows a cost is among `costs`, so the other findings are about the p50.
-    Some(match overall(&costs) {
-        Finding::None => "With all replicas in sync, neither rule adds to the p50.".to_owned(),
-        Finding::Undecided => "With all replicas in sync, no cost was found at the p50.".to_owned(),
-        Finding::Cost => Rule::ALL.into_iter().filter_map(of_rule).collect::<Vec<_>>().join(" "),
-    })
-}
-
-/// Returns the whole headline of the short measurement.
+/// Returns one sentence on the min-ISR gate and one on the wait for the controller.
 pub(super) fn of(record: &Record) -> String {
-    let costs = mentionable(record);
-    let of_rule = |rule: Rule| {
-        let own: Vec<&Cost> = costs.iter().copied().filter(|cost| cost.rule == rule).collect();
-        rule_sentence(rule, &own)
-    };
-    let [gate, wait] = Rule::ALL.map(of_rule);
-    let sentences = [
-        Some(gate),
-        record
-            .plan
-            .paused_followers(Situation::BelowMinIsr)
-            .ok()
-            .map(|_| OTHER_PARTITIONS.to_owned()),
-        Some(wait),
-        unaffected(&costs),
-    ];
-    sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
-}
-
-/// Combines the findings of `costs`: `Finding::Cost` if any showed added latency, otherwise
-/// `Finding::Undecided` if any was undecided, and otherwise `Finding::None`.
-fn overall(costs: &[&Cost]) -> Finding {
-    let findings: Vec<Finding> = costs.iter().map(|cost| cost.added.finding).collect();
-    let gravest =
-        [Finding::Cost, Finding::Undecided].into_iter().find(|finding| findings.contains(finding));
-    gravest.unwrap_or(Finding::None)
-}
-
-fn added_ms(cost: &Cost) -> f64 {
-    cost.added.added_ms.unwrap_or(0.0)
+    let gate = gate_in_incidents(record).unwrap_or_else(|| gate_in_short_outages(record));
+    format!("{gate} {}", controller(record))
 }
 
 fn name(rule: Rule) -> &'static str {
     match rule {
-        Rule::Gate => "min-ISR gate",
-        Rule::ControllerWait => "wait for the controller",
+        Rule::Gate => "the min-ISR gate",
+        Rule::ControllerWait => "the wait for the controller",
     }
 }
 
-fn rule_sentence(rule: Rule, values: &[&Cost]) -> String {
-    let name = name(rule);
-    let costs = values.iter().copied().filter(|cost| cost.added.finding == Finding::Cost);
-    let of_outages = costs.clone().filter(|cost| cost.statistic == Statistic::Held);
-    let largest_ms = of_outages.clone().map(added_ms).fold(0.0, f64::max);
-    let (main, lesser): (Vec<&Cost>, Vec<&Cost>) =
-        of_outages.partition(|cost| added_ms(cost) * ALIKE_FACTOR >= largest_ms);
-    let [p50, p99] = [Statistic::P50, Statistic::P99]
-        .map(|statistic| costs.clone().filter(|cost| cost.statistic == statistic).collect());
-    let groups = [main, lesser, p50, p99].into_iter().filter(|group| !group.is_empty());
-    let Some(clauses) = groups.map(|group| clause(&group)).reduce(|a, b| format!("{a}, and {b}"))
-    else {
-        return match overall(values) {
-            Finding::None => format!("The {name} adds nothing."),
-            _ if are_too_few(values) => {
-                format!("Too few events were usable to tell what the {name} costs.")
-            }
-            _ => format!("No cost of the {name} was found, but some values are undecided."),
+/// Says what the gate costs in each incident, beginning with those in which it closed.
+fn gate_in_incidents(record: &Record) -> Option<String> {
+    let all = findings::of(record);
+    let timed = record.incidents.iter().filter(|long| !long.overloaded);
+    let (gated, spared): (Vec<&LongOutage>, Vec<&LongOutage>) =
+        timed.partition(|long| long.below_min_isr);
+    let effect = |long: &LongOutage| {
+        // `acks=all` clients of the same topic wait for the followers with or without the gate.
+        let is_own = |one: &&Finding<'_>| {
+            matches!(one.occasion, Occasion::Incident(own) if own.incident == long.incident)
+                && matches!(one.client, LongClient::Acks1Reads | LongClient::OtherPartitions)
         };
-    };
-    let of_acks_all: Vec<&Cost> =
-        values.iter().copied().filter(|cost| cost.client.acks() == "all").collect();
-    let rest = match overall(&of_acks_all) {
-        Finding::None => ", and nothing to acks=all on that partition",
-        Finding::Undecided if !are_too_few(&of_acks_all) => {
-            "; no cost was found for acks=all on that partition"
+        let costs = all.iter().filter(is_own).filter(|one| one.is_cost());
+        let each: Vec<String> = costs
+            .map(|one| format!("{} s to {}", number(one.added_ms() / 1e3), one.client.label()))
+            .collect();
+        match long.catch_up_ms.or(long.catch_up_per_s()) {
+            _ if each.is_empty() => "adds less than 1 s".to_owned(),
+            Some(_) => format!("adds {}", listed(&each)),
+            None => format!("adds at least {}", listed(&each)),
         }
-        Finding::Undecided | Finding::Cost => "",
     };
-    format!("The {name} adds {clauses}{rest}.")
+    let gated = gated.into_iter().map(|long| (vec![long], effect(long)));
+    let parts = gated.chain([(spared, "never closes and costs nothing".to_owned())]);
+    let parts = parts.filter(|(alike, _)| !alike.is_empty());
+    let clauses = parts.enumerate().map(|(index, (alike, effect))| {
+        let gate = if index == 0 { name(Rule::Gate) } else { "it" };
+        format!("{}, {gate} {effect}", when(&alike, index == 0))
+    });
+    let clauses = clauses.reduce(|first, second| format!("{first}; {second}"));
+    clauses.map(|clauses| format!("{}.", capitalised(&clauses))).or_else(|| overload(record))
 }
 
-/// Returns whether any of `values` is based on too few outages or short measurements to draw a
-/// conclusion.
-fn are_too_few(values: &[&Cost]) -> bool {
-    values.iter().any(|cost| cost.added.events < EVENTS_MIN)
+pub(super) fn gate_in_short_outages(record: &Record) -> String {
+    let can_close = record.plan.paused_followers(Situation::BelowMinIsr).is_ok();
+    let limit = if can_close { OTHER_PARTITIONS } else { "" };
+    format!("{}{limit}.", in_short_outages(record, Rule::Gate))
 }
 
-/// Returns how much `costs` add, to whom and when, such as `1.1 ms to all reads in each outage`.
-fn clause(costs: &[&Cost]) -> String {
-    let has = |client: Client| costs.iter().any(|cost| cost.client == client);
-    let group = |pair: [Client; 2], both: &'static str| match pair.map(has) {
-        [true, true] => Some(both),
-        [true, false] => Some(pair[0].label()),
-        [false, true] => Some(pair[1].label()),
-        [false, false] => None,
+/// Says how many commits each client waits for, or else what the wait for one controller adds.
+fn controller(record: &Record) -> String {
+    let commit = record.findings.commit.map(|commit| milliseconds(commit.total_ms));
+    let commit = commit.map(|ms| format!("; a commit takes {ms} ms here")).unwrap_or_default();
+    if let Some(waits) = commits_waited_for(&record.findings.controller_curves) {
+        return format!("In an outage at {RATE_PER_S} records/s, {waits}{commit}.");
+    }
+    if !record.modes.is_empty() {
+        return format!("{}{commit}.", in_short_outages(record, Rule::ControllerWait));
+    }
+    match record.incidents.iter().find_map(LongOutage::rejoining) {
+        Some(wait) => format!("The wait for the controller delays an ISR change by {wait}."),
+        None => "The wait for the controller was not measured.".to_owned(),
+    }
+}
+
+/// Returns the most commits that each client waits for in either kind of outage, the highest first.
+fn commits_waited_for(curves: &[Curve]) -> Option<String> {
+    let most = |client: Client| {
+        let own = curves.iter().filter(|curve| curve.client == client);
+        own.max_by(|one, other| one.commits.total_cmp(&other.commits))
     };
-    let clients = [
-        group([Client::Acks1Writes, Client::AcksAllWrites], "all writes"),
-        group([Client::Acks1Reads, Client::AcksAllReads], "all reads"),
+    let tenths = |curve: &Curve| (10.0 * curve.commits).round() as u64;
+    let mut curves: Vec<&Curve> = Client::ALL.into_iter().filter_map(most).collect();
+    curves.sort_by_key(|curve| std::cmp::Reverse(tenths(curve)));
+    let groups = curves.chunk_by(|one, other| tenths(one) == tenths(other));
+    let clauses = groups.enumerate().map(|(index, alike)| {
+        let who = clients(&alike.iter().map(|curve| curve.client.into()).collect::<Vec<_>>());
+        let reaches = alike.iter().map(|curve| curve.commits_high - curve.commits);
+        let reach = (100.0 * reaches.fold(0.0, f64::max)).ceil() / 100.0;
+        let count = format!("{:.1} (±{reach:.2})", tenths(alike[0]) as f64 / 10.0);
+        match index {
+            0 => format!("{who} wait for {count} of the controller's commits"),
+            _ => format!("{who} for {count}"),
+        }
+    });
+    clauses.reduce(|first, second| format!("{first}, and {second}"))
+}
+
+/// Returns the short measurement's findings with `statistic`.
+fn short(record: &Record, statistic: Statistic) -> Vec<Finding<'_>> {
+    let mut own = findings::of(record);
+    own.retain(|one| matches!(one.occasion, Occasion::Short(_, other) if other == statistic));
+    own
+}
+
+/// Says what `rule` adds in the short outages, without the full stop.
+fn in_short_outages(record: &Record, rule: Rule) -> String {
+    let (statistic, opening) = match record.plan.outages().is_empty() {
+        true => (Statistic::P50, "With all replicas in sync".to_owned()),
+        false => (Statistic::Held, format!("In outages of {} ms", record.plan.outage_ms)),
+    };
+    let mut own = short(record, statistic);
+    own.retain(|one| one.rule == rule);
+    let name = name(rule);
+    match amounts(&own, "") {
+        Some(costs) => format!("{opening} at {RATE_PER_S} records/s, {name} adds {costs}"),
+        None if are_too_few(&own) => format!("Too few events were usable to tell what {name} costs"),
+        None if are_all_none(&own) => format!("{opening}, {name} adds nothing"),
+        None => format!("No cost of {name} was found, but some values are undecided"),
+    }
+}
+
+/// Says what the two rules cost with all replicas in sync, if that was measured often enough. A few
+/// slow records decide a p99, so it is mentioned only if it shows a cost.
+pub(super) fn in_sync(record: &Record) -> Option<String> {
+    let [p50, p99] = [Statistic::P50, Statistic::P99].map(|statistic| short(record, statistic));
+    let mut costs: Vec<String> = Vec::new();
+    for rule in Rule::ALL {
+        for (all, what) in [(&p50, "the p50 of "), (&p99, "the p99 of ")] {
+            let own: Vec<_> = all.iter().copied().filter(|one| one.rule == rule).collect();
+            costs.extend(amounts(&own, what).map(|added| format!("{} adds {added}", name(rule))));
+        }
+    }
+    let outcome = match costs.is_empty() {
+        false => listed(&costs),
+        true if are_too_few(&p50) => return None,
+        true if are_all_none(&p50) => "neither rule adds to the p50".to_owned(),
+        true => "no cost was found at the p50".to_owned(),
+    };
+    Some(format!("With all replicas in sync, {outcome}."))
+}
+
+fn are_too_few(findings: &[Finding<'_>]) -> bool {
+    findings.is_empty() || findings.iter().any(|one| one.added.events < EVENTS_MIN)
+}
+
+fn are_all_none(findings: &[Finding<'_>]) -> bool {
+    findings.iter().all(|one| one.added.finding == Conclusion::None)
+}
+
+/// Returns how much the costs among `findings` add to `what` of which clients, such as `96 ms to
+/// acks=1 reads below min ISR`, or `None` if there is no cost.
+fn amounts(findings: &[Finding<'_>], what: &str) -> Option<String> {
+    let costs = findings.iter().copied().filter(|one| one.is_cost());
+    let largest_ms = costs.clone().map(|one| one.added_ms()).reduce(f64::max)?;
+    let (main, lesser): (Vec<Finding<'_>>, Vec<Finding<'_>>) =
+        costs.partition(|one| one.added_ms() * ALIKE_FACTOR >= largest_ms);
+    let occasion = main.first()?.occasion;
+    let situation = match occasion {
+        Occasion::Short(situation, Statistic::Held)
+            if main.iter().all(|one| one.occasion == occasion) =>
+        {
+            format!(" {}", situation.phrase())
+        }
+        _ => String::new(),
+    };
+    let who = clients(&main.iter().map(|one| one.client).collect::<Vec<_>>());
+    let rest = amounts(&lesser, what).map(|rest| format!(", and {rest}")).unwrap_or_default();
+    let range = span(main.iter().map(|one| one.added_ms()));
+    Some(format!("{range} ms to {what}{who}{situation}{rest}"))
+}
+
+/// Names `clients`, such as `acks=all writes and all reads`.
+fn clients(clients: &[LongClient]) -> String {
+    let group = |pair: [LongClient; 2], both: &'static str| {
+        match pair.map(|client| clients.contains(&client)) {
+            [true, true] => Some(both),
+            [true, false] => Some(pair[0].label()),
+            [false, true] => Some(pair[1].label()),
+            [false, false] => None,
+        }
+    };
+    let groups = [
+        group([LongClient::Acks1Writes, LongClient::AcksAllWrites], "all writes"),
+        group([LongClient::Acks1Reads, LongClient::AcksAllReads], "all reads"),
     ];
-    let clients = clients.into_iter().flatten().collect::<Vec<_>>().join(" and ");
-    let is_in_both = |cost: &&Cost| {
-        costs.iter().any(|other| other.client == cost.client && other.situation != cost.situation)
-    };
-    let when = match costs.first().map(|cost| cost.situation) {
-        Some(first) if costs.iter().all(|cost| cost.situation == first) => first.phrase(),
-        _ if costs.iter().all(is_in_both) => "in each outage",
-        _ => "in an outage",
-    };
-    let is_of_tail = costs.iter().all(|cost| cost.statistic == Statistic::P99);
-    let tail = if is_of_tail { "the p99 of " } else { "" };
-    format!("{} ms to {tail}{clients} {when}", span(costs.iter().map(|cost| added_ms(cost))))
+    groups.into_iter().flatten().collect::<Vec<_>>().join(" and ")
 }
 
 /// Formats the range of `values_ms`, such as `0.9 to 1.2`, or one number if both ends round to the
@@ -167,27 +209,4 @@ pub(super) fn span(values_ms: impl Iterator<Item = f64> + Clone) -> String {
     let [low, high] =
         [f64::min, f64::max].map(|end| milliseconds(values_ms.clone().reduce(end).unwrap_or(0.0)));
     if low == high { low } else { format!("{low} to {high}") }
-}
-
-/// Returns the sentences which say that neither rule slows `acks=1` writes or a healthy cluster, as
-/// far as the findings support that.
-fn unaffected(costs: &[&Cost]) -> Option<String> {
-    let finding = |is_part: fn(&Cost) -> bool| {
-        let own: Vec<&Cost> = costs.iter().copied().filter(|cost| is_part(cost)).collect();
-        (!are_too_few(&own)).then(|| overall(&own))
-    };
-    let writes = finding(|cost| cost.client == Client::Acks1Writes);
-    let healthy = finding(|cost| cost.situation == Situation::Healthy);
-    let parts = [(writes, "for acks=1 writes"), (healthy, "at the p50 with all replicas in sync")];
-    let sentence = |wanted: Finding, opening: &str| {
-        let own =
-            parts.iter().filter(|(finding, _)| *finding == Some(wanted)).map(|(_, words)| *words);
-        let own = own.collect::<Vec<_>>().join(", or ");
-        (!own.is_empty()).then(|| format!("{opening} {own}."))
-    };
-    let sentences = [
-        sentence(Finding::None, "Neither rule costs anything"),
-        sentence(Finding::Undecided, "No cost was found"),
-    ];
-    sentences.into_iter().flatten().reduce(|first, second| format!("{first} {second}"))
 }

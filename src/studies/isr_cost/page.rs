@@ -1,14 +1,15 @@
 //! Builds the HTML report of `isr-cost`: the summary, charts of the outages, and a table of every
 //! value.
 
-use super::findings::ModeResults;
 use super::plan::Situation;
-use super::stored::IsrCost;
+use super::short_findings::ModeResults;
+use super::stored::{self, IsrCost, Record};
 use super::{long_outage, short_summary, summary};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::outages::pictures::{CLASSES, Series, timeline};
 use crate::analysis::results::outages::{Outage, Side};
 use crate::analysis::results::rule_costs::{Client, Variant};
+use crate::studies::shared::page::pictures::{self, Axis, Curve};
 use crate::studies::shared::questions::counted;
 
 const TITLE: &str = "What do the min-ISR gate and the wait for the controller cost?";
@@ -16,9 +17,13 @@ const PICTURE_TITLE: &str = "One short outage under each variant";
 
 const LONG_METHOD: &str = "Each incident ran once with the min-ISR gate and, if the ISR fell below \
     min ISR, once without it. Only the acks=1 load is heavy. A light acks=all producer writes to \
-    a topic with the same min ISR and, in the same requests, to another topic with min ISR 1. A \
+    the loaded partitions and, in the same requests, to another topic with min ISR 1. A \
     record is late if it waits 250 ms longer than twice the usual latency. The controller's part of \
     a wait is the time in which it was committing an election or an ISR change.";
+
+const CURVE_NOTE: &str = "Thin bars are 95 % intervals. The slope of a line is the number of \
+    commits that the client waits for in one outage. The slower controllers delay each commit, as a \
+    slow disk or a distance would.";
 
 const METHOD: [&str; 4] = [
     "Each value is the difference between a cluster with both rules (the min-ISR gate of KIP-966 \
@@ -51,7 +56,7 @@ pub(crate) fn render(answer: &IsrCost) -> String {
         incidents.filter_map(|long| long_outage::picture::of(long.incident, &answer.results));
     let mut of_short = picture(answer);
     blocks.splice(2..2, of_incidents.next().or_else(|| of_short.take()));
-    blocks.extend(of_incidents);
+    blocks.extend(curves(record).into_iter().chain(of_incidents));
     blocks.extend([summary::incidents_section(record), summary::short_section(record)]);
     blocks.extend(of_short);
     blocks.push(Block::section("Every value", vec![short_summary::every_value(record).into()]));
@@ -82,6 +87,33 @@ pub(crate) fn render(answer: &IsrCost) -> String {
     ];
     blocks.push(Block::section("The workloads' results", results));
     document::page(TITLE, &blocks)
+}
+
+/// Draws what the wait for the controller adds against the commit time, for each kind of outage.
+fn curves(record: &Record) -> Option<Block> {
+    let all = &record.findings.controller_curves;
+    let points = || all.iter().flat_map(|curve| &curve.points);
+    all.first()?;
+    let x = Axis::linear("commit time, ms", points().map(|point| point.commit_ms));
+    let line = |(index, curve): (usize, &stored::Curve)| {
+        let name = format!("{}: {:.1} commits", curve.client.label(), curve.commits.max(0.0).abs());
+        let mut line = Curve::new(format!("m{index} d{}", index % 3), name, Vec::new());
+        for stored::Point { commit_ms, added, .. } in &curve.points {
+            line.points.extend(added.added_ms.map(|ms| (*commit_ms, ms.max(0.0))));
+            let range = added.interval_ms().map(|(low, high)| (low.max(0.0), high.max(0.0)));
+            line.ranges.extend(range.map(|range| (*commit_ms, range)));
+        }
+        Curve { has_dots: true, ..line }
+    };
+    let panels = all.chunk_by(|one, other| one.situation == other.situation).map(|own| {
+        let lines: Vec<Curve> = own.iter().enumerate().map(line).collect();
+        let y = Axis::linear("added latency, ms", points().filter_map(|point| point.added.high_ms));
+        let title = own[0].situation.label().to_owned();
+        Block::from(pictures::picture(title, &x, y, &lines, Vec::new()))
+    });
+    let (gallery, table) = (Block::Gallery(panels.collect()), short_summary::curves(record));
+    let blocks = vec![gallery, Block::note(CURVE_NOTE), table.into()];
+    Some(Block::section("Added latency against commit time", blocks))
 }
 
 /// Draws one outage of the most severe situation, in the first durability mode. Returns `None` if

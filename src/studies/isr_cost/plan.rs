@@ -1,7 +1,8 @@
-//! Plans the cluster, the injected faults and the workloads with which `isr-cost` measures its two
-//! rules: the min-ISR gate, and the wait for the controller.
+//! Plans the cluster of `isr-cost`, from which every workload is built, and the timing of the short
+//! outages. A short outage is an incident with timeouts of milliseconds and many repeats.
 
 use std::collections::BTreeMap;
+use std::iter::successors;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -9,19 +10,37 @@ use toml::{Table, Value};
 
 use crate::analysis::results::rule_costs::{HEALTHY_WORKLOADS, OUTAGE_WORKLOADS};
 use crate::config::units::show_duration;
-use crate::config::workload::Cluster;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode;
-use crate::studies::isr_cost::outage::{AWAY_MAX, LAG_LIMIT, LEAD_MS, STEP_MAX};
 use crate::studies::shared::settings::{self, is_of_load};
 
-pub(super) const LAG_LIMIT_KEY: &str = "replica_lag_time_max";
+/// The start of the names of the workloads that have a slower controller.
+pub(crate) const SLOWER_WORKLOADS: &str = "isr-cost-slower-controller-";
 pub(super) const LINGER_KEY: &str = "metadata_append_linger";
 const DELAY_KEY: &str = "commit_delay";
-const VOTERS_KEY: &str = "controllers";
+/// The timeouts that `--set` gives only to the incidents. The short outages derive their own.
+const TIMEOUT_KEYS: [&str; 5] = [
+    "replica_lag_time_max",
+    "replica_fetch_wait_max",
+    "replica_fetch_backoff",
+    "session_timeout",
+    "heartbeat_interval",
+];
 
+/// The longest short outage, which is well within the brokers' session timeout.
+pub(crate) const AWAY_MAX: Duration = Duration::from_secs(5);
+/// The short outages' lag limit (`replica.lag.time.max.ms`) on fast disks and networks.
+const LAG_LIMIT: Duration = Duration::from_millis(80);
+/// The factor by which a long `--outage` raises the lag limit at a time. The steps are wide, so that
+/// runs with similar outages differ in the outage alone.
+const LAG_LIMIT_STEP: u32 = 4;
+/// The longest round trip or sync for which `LAG_LIMIT` is long enough. A follower needs several of
+/// each to rejoin the ISR.
+const STEP_MAX: Duration = Duration::from_millis(10);
+/// The milliseconds from the start of the measured period to the first pause.
+const LEAD_MS: u64 = 30;
 /// The controller quorum and the append linger that Kafka usually has.
-pub(super) const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25ms")];
+pub(super) const KAFKA_CONTROLLER: [(&str, &str); 2] = [("controllers", "3"), (LINGER_KEY, "25ms")];
 /// The load in records per second. At this rate no request waits for a CPU, even with two CPUs and
 /// fsync.
 pub(super) const RATE_PER_S: i64 = 500;
@@ -37,7 +56,7 @@ const SLICE: Duration = Duration::from_millis(150);
 /// The batches that a slice is planned to hold. A p50 needs 20.
 const SLICE_BATCHES: u32 = 24;
 /// The most requests in flight on a connection, as in Kafka's producer.
-pub(super) const IN_FLIGHT: u32 = 5;
+const IN_FLIGHT: u32 = 5;
 /// The largest factor by which slow syncs, distance or a linger lengthen the lag limit.
 const TIME_SCALE_MAX: u32 = 16;
 /// The load before each measurement, in which the connections and the fetch sessions start.
@@ -46,10 +65,10 @@ const WARM_UP: Duration = Duration::from_millis(30);
 /// The flags that the user gave to `isr-cost`, except those of the long outage.
 #[derive(Clone, Debug)]
 pub(crate) struct Choices {
-    /// The durability modes. If none is named, the page cache is measured, and then fsync if the
-    /// budget allows.
-    pub(crate) modes: Vec<DurabilityMode>,
+    pub(crate) mode: Option<DurabilityMode>,
     pub(crate) outage: Option<Duration>,
+    /// The times by which the commits of the slower controllers take longer, in ascending order.
+    pub(crate) controller_delays: Option<Vec<Duration>>,
     pub(crate) replication_factor: u32,
     pub(crate) min_isr: u32,
     pub(crate) has_kafka_controller: bool,
@@ -59,8 +78,17 @@ pub(crate) struct Choices {
 }
 
 impl Choices {
+    pub(super) fn short_mode(&self) -> DurabilityMode {
+        self.mode.unwrap_or(DurabilityMode::PageCache)
+    }
+
+    /// Returns a timeout that the user set, which only an incident can apply.
+    pub(crate) fn timeout_key(&self) -> Option<&'static str> {
+        TIMEOUT_KEYS.into_iter().find(|key| self.settings.contains_key(*key))
+    }
+
     /// Returns the user's settings, with those that `--kafka-controller` stands for.
-    pub(super) fn settings_with_controller(&self) -> BTreeMap<String, String> {
+    fn settings_with_controller(&self) -> BTreeMap<String, String> {
         let mut settings = self.settings.clone();
         for (key, value) in KAFKA_CONTROLLER.iter().filter(|_| self.has_kafka_controller) {
             settings.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
@@ -111,22 +139,36 @@ impl Situation {
     }
 }
 
-/// The two workloads of each durability mode.
+/// A workload of the short measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Healthy,
+    /// Outages with and without each rule, under the machine's own controller.
     Outages,
+    /// Outages with both rules, under a slower controller.
+    Slower(Controller),
 }
 
 impl Kind {
-    pub(crate) const ALL: [Kind; 2] = [Kind::Healthy, Kind::Outages];
-
     pub(crate) fn workload_name(self, mode: &str) -> String {
         match self {
             Kind::Healthy => format!("{HEALTHY_WORKLOADS}{mode}"),
             Kind::Outages => format!("{OUTAGE_WORKLOADS}{mode}"),
+            Kind::Slower(slower) => format!("{SLOWER_WORKLOADS}{}ms-{mode}", slower.delay_ms),
         }
     }
+}
+
+/// A controller, with the timing of the short outages that fits its commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(crate) struct Controller {
+    /// The milliseconds by which a commit takes longer than with the machine's own controller.
+    pub(super) delay_ms: u64,
+    /// The milliseconds for which the followers are paused.
+    pub(super) outage_ms: u64,
+    /// The mean time, in milliseconds, from the start of one pause to the start of the next.
+    period_ms: u64,
 }
 
 /// The cluster and its faults.
@@ -139,13 +181,16 @@ pub(crate) struct Plan {
     pub(super) min_isr: u32,
     /// The milliseconds for which the followers are paused.
     pub(crate) outage_ms: u64,
-    /// The brokers' `replica.lag.time.max.ms`.
+    /// The brokers' `replica.lag.time.max.ms` in the short outages.
     pub(super) lag_limit_ms: u64,
     /// The mean time, in milliseconds, from the start of one pause to the start of the next.
     period_ms: u64,
     /// The factor by which slow syncs or distance lengthen the lag limit and the short measurements
     /// with all replicas in sync.
     time_scale: u32,
+    /// The slower controllers that were planned beside the machine's own.
+    #[serde(default)]
+    pub(super) slower_controllers: Vec<Controller>,
     /// Whether this was a null test, in which every variant keeps both the min-ISR gate and the
     /// wait for the controller, so that each true cost is zero.
     pub(super) null_test: bool,
@@ -154,8 +199,13 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Creates the plan. Fails with a message for the user if the `choices` contradict each other.
-    pub(crate) fn new(choices: &Choices, syncs: SyncTimes) -> Result<Plan, String> {
+    /// Creates the plan. Fails with a message for the user if the `choices` contradict each other,
+    /// or if the commits of a controller with one of the `delays` do not fit into an outage.
+    pub(crate) fn new(
+        choices: &Choices,
+        syncs: SyncTimes,
+        delays: &[Duration],
+    ) -> Result<Plan, String> {
         let Choices { replication_factor, min_isr, .. } = *choices;
         if min_isr > replication_factor {
             return Err(format!(
@@ -183,46 +233,33 @@ impl Plan {
         let round_trip = time("controller_rtt").max(time("zone_rtt"));
         let slow_sync = STEP_MAX * (steps(syncs.controller) - 1) * 2;
         let commit = time(LINGER_KEY) + time(DELAY_KEY) + 2 * round_trip + slow_sync;
-        let lag_limit = settings::duration(&settings, LAG_LIMIT_KEY);
-        let lag_limit = lag_limit.unwrap_or(LAG_LIMIT * time_scale);
-        // The leader proposes a follower's removal after up to 1.5 times the lag limit, and the
-        // pause must also outlast the commit.
-        let outage = choices.outage.unwrap_or((lag_limit * 5 / 2).max(lag_limit * 2 + commit * 2));
-        let [shown_outage, shown_lag] = [outage, lag_limit].map(show_duration);
-        if lag_limit < 2 * STEP_MAX || lag_limit * 5 / 2 > AWAY_MAX {
-            return Err(format!(
-                "--set {LAG_LIMIT_KEY}={shown_lag}: must be 20ms to 2s, so that an outage outlasts \
-                 it and ends within a broker's session"
-            ));
-        }
-        if lag_limit * 2 + commit * 2 > AWAY_MAX {
-            return Err(format!(
-                "two lag limits of {shown_lag} and two commits of about {} must fit in an outage of \
-                 5s; lower {DELAY_KEY}, {LINGER_KEY} or {LAG_LIMIT_KEY}",
-                show_duration(commit)
-            ));
-        }
-        // If a follower returned before its removal was committed, the costs of the min-ISR gate
-        // and of the wait for the controller would be understated.
-        let least = (lag_limit * 2).max(lag_limit * 3 / 2 + commit);
-        if outage < least {
-            return Err(format!(
-                "--outage {shown_outage}: must be at least {}, to outlast the lag limit of {shown_lag} \
-                 and the controller's commit",
-                show_duration(least)
-            ));
-        }
-        check_session(&settings, lag_limit, commit)?;
+        let longer = |limit: &Duration| {
+            let limit = *limit * LAG_LIMIT_STEP;
+            (Some(usual_outage(limit, commit)) <= choices.outage).then_some(limit)
+        };
+        let shortest = LAG_LIMIT * time_scale;
+        let lag_limit = successors(Some(shortest), longer).last().unwrap_or(shortest);
         // The followers rejoin the ISR one commit at a time. One more commit is added as a margin.
-        let most_paused = (replication_factor - min_isr + 1).min(replication_factor - 1);
-        let gap = RECOVERY * time_scale + commit * (most_paused + 1);
+        let commits = (replication_factor - min_isr + 1).min(replication_factor - 1) + 1;
+        let controller = |delay: Duration| -> Result<Controller, String> {
+            let commit = commit + delay;
+            let cause = if delay.is_zero() { DELAY_KEY } else { "--controller-delay" };
+            let outage = fitting_outage(choices.outage, lag_limit, commit, cause)?;
+            let period = outage + RECOVERY * time_scale + commit * commits + lag_limit / 2;
+            let [delay_ms, outage_ms, period_ms] =
+                [delay, outage, period].map(|time| time.as_millis() as u64);
+            Ok(Controller { delay_ms, outage_ms, period_ms })
+        };
+        let Controller { outage_ms, period_ms, .. } = controller(Duration::ZERO)?;
+        let slower_controllers = delays.iter().copied().map(controller).collect::<Result<_, _>>()?;
         Ok(Plan {
             replication_factor,
             min_isr,
-            outage_ms: outage.as_millis() as u64,
+            outage_ms,
             lag_limit_ms: lag_limit.as_millis() as u64,
-            period_ms: (outage + gap + lag_limit / 2).as_millis() as u64,
+            period_ms,
             time_scale,
+            slower_controllers,
             null_test: choices.is_null_test,
             settings,
         })
@@ -233,7 +270,13 @@ impl Plan {
     pub(crate) fn of_cluster(choices: &Choices) -> Result<Plan, String> {
         let plain = Choices { outage: None, settings: BTreeMap::new(), ..choices.clone() };
         let settings = choices.settings_with_controller();
-        Ok(Plan { settings, ..Plan::new(&plain, SyncTimes::default())? })
+        Ok(Plan { settings, ..Plan::new(&plain, SyncTimes::default(), &[])? })
+    }
+
+    /// Returns the workloads of the short measurement that have outages.
+    pub(super) fn outage_kinds(&self) -> Vec<Kind> {
+        let slower = self.slower_controllers.iter().copied().map(Kind::Slower);
+        [Kind::Outages].into_iter().chain(slower).filter(|_| !self.outages().is_empty()).collect()
     }
 
     /// Returns the measured length of one slice with all replicas in sync. A slice is longer than
@@ -292,10 +335,6 @@ impl Plan {
         PAUSES_PER_RUN as usize / self.outages().len().max(1)
     }
 
-    pub(super) fn voters(&self) -> u32 {
-        self.settings.get(VOTERS_KEY).and_then(|count| count.parse().ok()).unwrap_or(1)
-    }
-
     /// Returns the controller's append linger and the delay that is injected into its commits.
     pub(super) fn linger_and_delay(&self) -> [Duration; 2] {
         [LINGER_KEY, DELAY_KEY]
@@ -312,8 +351,13 @@ impl Plan {
         if self.outages().is_empty() {
             return cluster;
         }
+        let slower = self.slower_controllers.iter().map(|Controller { delay_ms, outage_ms, .. }| {
+            format!(" With commits that take {delay_ms} ms longer, the pause is {outage_ms} ms.")
+        });
         format!(
-            "{cluster} Followers are paused for {outage_ms} ms, under a lag limit of {lag_limit_ms} ms."
+            "{cluster} Followers are paused for {outage_ms} ms, under a lag limit of {lag_limit_ms} \
+             ms.{}",
+            slower.collect::<String>()
         )
     }
 
@@ -333,38 +377,20 @@ impl Plan {
     /// Returns the text of a workload that `ackmark run` accepts too.
     pub(crate) fn workload(&self, kind: Kind, mode: &str, repeats: usize) -> String {
         let ms = |ms: u64| format!("{ms}ms");
-        let length_ms = match kind {
-            Kind::Healthy => self.slice().as_millis() as u64,
-            Kind::Outages => u64::from(LEAD_MS) + u64::from(PAUSES_PER_RUN) * self.period_ms,
+        let controller = match kind {
+            Kind::Slower(controller) => controller,
+            _ => Controller { delay_ms: 0, outage_ms: self.outage_ms, period_ms: self.period_ms },
         };
-        let mut keys: BTreeMap<&str, String> = BTreeMap::new();
-        let mut set = |key, value: &dyn ToString| keys.insert(key, value.to_string());
-        set("brokers", &self.replication_factor);
-        set("replication_factor", &self.replication_factor);
-        set("min_isr", &self.min_isr);
-        // Keep segments small: every run of a cell has a new topic, and the direct modes fill its
-        // segments with zeros.
-        set("segment_bytes", &"4MiB");
-        set("memory_bytes_max", &"16MiB");
-        set("repeats", &repeats);
-        set("warmup", &show_duration(WARM_UP * self.time_scale));
-        set("duration", &ms(length_ms));
-        // Use the in-flight window of Kafka's producer and, during outages, its retries.
-        set("in_flight_max", &IN_FLIGHT);
-        set("batch_bytes", &"512KiB");
-        if kind == Kind::Outages {
-            set("retry", &"until-acknowledged");
-            set(LAG_LIMIT_KEY, &ms(self.lag_limit_ms));
-            // Keep the fetch wait short: a follower whose fetch is parked for longer than the lag
-            // limit would be removed from the ISR.
-            set("replica_fetch_wait_max", &ms(self.lag_limit_ms / 4));
-            set("replica_fetch_backoff", &ms(self.lag_limit_ms / 4));
-        }
-        let applies = |key: &&String| kind == Kind::Outages || *key != LAG_LIMIT_KEY;
-        let chosen = self.settings.iter().filter(|(key, _)| applies(key));
-        keys.extend(chosen.map(|(key, value)| (key.as_str(), value.clone())));
-
-        let matrix = toml::toml! {
+        let mut keys = BTreeMap::from([
+            // Keep segments small: every run of a cell has a new topic, and the direct modes fill
+            // its segments with zeros.
+            ("segment_bytes", "4MiB".to_owned()),
+            ("memory_bytes_max", "16MiB".to_owned()),
+            ("repeats", repeats.to_string()),
+            ("warmup", show_duration(WARM_UP * self.time_scale)),
+            ("duration", ms(self.slice().as_millis() as u64)),
+        ]);
+        let mut matrix = toml::toml! {
             acks = ["1", "all"]
             durability = [mode]
             hwm_gate = ["kip966", "legacy"]
@@ -372,92 +398,129 @@ impl Plan {
             partitions = [1]
             rate = [RATE_PER_S]
         };
-        let mut document = workload_tables(&kind.workload_name(mode), &keys, matrix);
-        if kind == Kind::Outages {
-            document.insert("fault".to_owned(), self.faults().into());
+        let (mut faults, mut derived) = (Vec::new(), TIMEOUT_KEYS.to_vec());
+        if kind != Kind::Healthy {
+            keys.extend([
+                ("duration", ms(LEAD_MS + u64::from(PAUSES_PER_RUN) * controller.period_ms)),
+                ("retry", "until-acknowledged".to_owned()),
+                ("replica_lag_time_max", ms(self.lag_limit_ms)),
+                // A follower whose fetch is parked for longer than the lag limit would be removed
+                // from the ISR.
+                ("replica_fetch_wait_max", ms(self.lag_limit_ms / 4)),
+                ("replica_fetch_backoff", ms(self.lag_limit_ms / 4)),
+            ]);
+            faults = self.pauses(controller);
         }
-        document.to_string()
+        if let Kind::Slower(Controller { delay_ms, .. }) = kind {
+            let [_, delay] = self.linger_and_delay();
+            keys.insert(DELAY_KEY, show_duration(delay + Duration::from_millis(delay_ms)));
+            derived.push(DELAY_KEY);
+            matrix.insert("hwm_gate".to_owned(), vec!["kip966"].into());
+            matrix.insert("isr_wait".to_owned(), vec!["controller"].into());
+        }
+        self.document(Outline { name: kind.workload_name(mode), keys, matrix, faults }, &derived)
+            .to_string()
     }
 
-    /// Returns the workload's faults. One follower is paused in every outage. If both situations
-    /// are possible, every second outage also pauses enough further followers to take the ISR below
-    /// min ISR.
-    fn faults(&self) -> Vec<Value> {
+    /// Returns the faults of the short outages. One follower is paused in every outage. If both
+    /// situations are possible, every second outage also pauses enough further followers to take the
+    /// ISR below min ISR.
+    fn pauses(&self, Controller { outage_ms, period_ms, .. }: Controller) -> Vec<Value> {
         let outages = self.outages();
         let pause = |follower: u32| {
             let periods = if follower == 0 { 1 } else { outages.len() as u64 };
-            let fields = [
-                ("kind", "pause".to_owned()),
-                ("target", "follower".to_owned()),
-                ("at", format!("{LEAD_MS}ms")),
-                ("every", format!("{}ms", periods * self.period_ms)),
-                ("for", format!("{}ms", self.outage_ms)),
-            ];
-            let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
-            Value::Table(fields.collect())
+            let every = ("every", format!("{}ms", periods * period_ms));
+            fault("pause", "follower", LEAD_MS, outage_ms, Some(every))
         };
         (0..outages.iter().map(|(_, followers)| *followers).max().unwrap_or(0)).map(pause).collect()
     }
+
+    /// Returns the workload that runs `outline` on this cluster. The user's settings replace the
+    /// outline's, except for the `derived` keys.
+    pub(super) fn document(&self, outline: Outline, derived: &[&str]) -> Table {
+        let mut keys: BTreeMap<&str, String> = BTreeMap::from([
+            ("brokers", self.replication_factor.to_string()),
+            ("replication_factor", self.replication_factor.to_string()),
+            ("min_isr", self.min_isr.to_string()),
+            ("in_flight_max", IN_FLIGHT.to_string()),
+            ("batch_bytes", "512KiB".to_owned()),
+        ]);
+        for (key, value) in outline.keys {
+            keys.insert(key, value);
+        }
+        let chosen = self.settings.iter().filter(|(key, _)| !derived.contains(&key.as_str()));
+        keys.extend(chosen.map(|(key, value)| (key.as_str(), value.clone())));
+        let table = |is_load: bool| -> Table {
+            let own = keys.iter().filter(|(key, _)| is_of_load(key) == is_load);
+            own.map(|(key, value)| ((*key).to_owned(), value.as_str().into())).collect()
+        };
+        let mut document = Table::new();
+        document.insert("name".to_owned(), outline.name.into());
+        document.insert("cluster".to_owned(), table(false).into());
+        document.insert("load".to_owned(), table(true).into());
+        document.insert("matrix".to_owned(), outline.matrix.into());
+        if !outline.faults.is_empty() {
+            document.insert("fault".to_owned(), outline.faults.into());
+        }
+        document
+    }
 }
 
-/// Fails if the controller would usually fence a paused follower before its leader has removed it
-/// from the ISR. The short outages are timed from the leader's proposal, so they would be unusable.
-fn check_session(
-    settings: &BTreeMap<String, String>,
+/// What distinguishes one workload of `isr-cost` from the others on the same cluster.
+pub(super) struct Outline {
+    pub(super) name: String,
+    /// The keys of `[cluster]` and `[load]`.
+    pub(super) keys: BTreeMap<&'static str, String>,
+    pub(super) matrix: Table,
+    pub(super) faults: Vec<Value>,
+}
+
+/// Returns a workload's `[[fault]]`, which may have one `further` key.
+pub(super) fn fault(
+    kind: &str,
+    target: &str,
+    at_ms: u64,
+    for_ms: u64,
+    further: Option<(&str, String)>,
+) -> Value {
+    let fields = [
+        ("kind", kind.to_owned()),
+        ("target", target.to_owned()),
+        ("at", format!("{at_ms}ms")),
+        ("for", format!("{for_ms}ms")),
+    ];
+    let fields = fields.into_iter().chain(further);
+    Value::Table(fields.map(|(key, value)| (key.to_owned(), value.into())).collect())
+}
+
+/// Returns the default length of a short outage. The leader proposes a follower's removal after up
+/// to 1.5 lag limits, and the pause must also outlast the commit.
+fn usual_outage(lag_limit: Duration, commit: Duration) -> Duration {
+    (lag_limit * 5 / 2).max(lag_limit * 2 + commit * 2)
+}
+
+/// Returns the `chosen` outage or the usual one. Fails if a follower could return before its removal
+/// is committed, which would understate both rules' costs. `cause` is what lengthens the `commit`.
+fn fitting_outage(
+    chosen: Option<Duration>,
     lag_limit: Duration,
     commit: Duration,
-) -> Result<(), String> {
-    let time = |key, default| settings::duration(settings, key).unwrap_or(default);
-    let session = time("session_timeout", Cluster::session_timeout().default);
-    let heartbeat = time("heartbeat_interval", Cluster::heartbeat_interval().default);
-    // On average, the last heartbeat was half an interval before the pause, and the leader proposes
-    // the removal 1.25 lag limits after it.
-    let least = heartbeat / 2 + lag_limit * 5 / 4 + commit;
-    // The workload's parser reports a session that is too short for the heartbeats.
-    if session >= least || session <= heartbeat {
-        return Ok(());
-    }
-    Err(format!(
-        "--set session_timeout={}: must be at least {} for the short outages, which time a leader's \
-         removal of a follower after the lag limit of {}; raise it, lower {LAG_LIMIT_KEY}, or pass \
-         --only long-outage",
-        show_duration(session),
-        show_duration(Duration::from_millis(least.as_micros().div_ceil(1_000) as u64)),
-        show_duration(lag_limit),
-    ))
-}
-
-/// Returns a workload without faults, in which `keys` are divided between `[cluster]` and `[load]`.
-pub(super) fn workload_tables(name: &str, keys: &BTreeMap<&str, String>, matrix: Table) -> Table {
-    let table = |is_load: bool| -> Table {
-        let own = keys.iter().filter(|(key, _)| is_of_load(key) == is_load);
-        own.map(|(key, value)| ((*key).to_owned(), value.as_str().into())).collect()
-    };
-    let mut document = Table::new();
-    document.insert("name".to_owned(), name.into());
-    document.insert("cluster".to_owned(), table(false).into());
-    document.insert("load".to_owned(), table(true).into());
-    document.insert("matrix".to_owned(), matrix.into());
-    document
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::studies::isr_cost::tests::choices;
-
-    #[test]
-    fn a_session_that_expires_before_the_leader_acts_is_refused_for_the_short_outages_only() {
-        let with_session = |session| {
-            let timeouts = [("heartbeat_interval", "100ms"), (LAG_LIMIT_KEY, "1s")];
-            choices(3, 2, &[timeouts[0], timeouts[1], ("session_timeout", session)])
-        };
-        let planned = |session| Plan::new(&with_session(session), SyncTimes::default());
-        for session in ["300ms", "1299ms"] {
-            let refusal = planned(session).unwrap_err();
-            assert!(refusal.contains("must be at least 1s300ms"), "{refusal}");
-            Plan::of_cluster(&with_session(session)).unwrap();
-        }
-        planned("1300ms").unwrap();
+    cause: &str,
+) -> Result<Duration, String> {
+    let usual = usual_outage(lag_limit, commit);
+    let least = (lag_limit * 2).max(lag_limit * 3 / 2 + commit);
+    let [lag_limit, commit] = [lag_limit, commit].map(show_duration);
+    match chosen {
+        _ if usual > AWAY_MAX => Err(format!(
+            "two lag limits of {lag_limit} and two commits of about {commit} must fit in an outage \
+             of 5s; lower {cause}"
+        )),
+        Some(outage) if outage < least => Err(format!(
+            "--outage {}: must be at least {}, to outlast the lag limit of {lag_limit} and a commit \
+             of about {commit}",
+            show_duration(outage),
+            show_duration(least)
+        )),
+        _ => Ok(chosen.unwrap_or(usual)),
     }
 }

@@ -1,18 +1,21 @@
 //! Writes the table and the sentences in which the summary of `isr-cost` presents the short
 //! measurement.
 
+use super::headline;
 use super::plan::{RATE_PER_S, Situation};
 use super::stored::{Commit, Cost, LeftOut, Record};
-use super::summary::{Cut, Line};
+use super::summary::{Line, joined, settings};
 use crate::analysis::report::document::Table;
 use crate::analysis::report::rule_costs::{milliseconds, with_interval};
 use crate::analysis::results::rule_costs::{Client, EVENTS_MIN, Finding, Rule, Statistic};
 use crate::studies::shared::questions::{counted, mode_label};
 
+const SCALING: &str = "Kafka removes a stopped follower after its session timeout of 9 s, and a \
+    slow one after 30 to 45 s. Below min ISR, the gate adds the rest of the outage.";
 const BENEFIT: &str = "The gate lets consumers see only records that min ISR replicas hold. The wait \
-    ensures that a new leader has every record that they saw.";
+    ensures that a new leader has every record that they saw. Kafka has had the gate since 3.7.";
 
-/// The table's rows for single clients. The first two are those with all replicas in sync.
+/// The table's rows for single clients.
 const ROWS: [(Situation, Client); 7] = [
     (Situation::Healthy, Client::Acks1Writes),
     (Situation::Healthy, Client::AcksAllWrites),
@@ -48,88 +51,53 @@ pub(super) fn every_value(record: &Record) -> Table {
     table
 }
 
-/// Returns the labelled sentences of a summary without a long outage.
-pub(super) fn lines(record: &Record, cut: Cut) -> Vec<Line> {
-    let explained = |text: Option<String>| text.filter(|_| cut < Cut::Explanations);
-    vec![
-        ("Total", total(record)),
-        ("Scaling", scaling(record)),
-        ("Healthy", healthy(record, record.first_mode())),
-        ("Commit", explained(record.findings.commit.map(commit))),
-        ("Benefit", Some(BENEFIT.to_owned()).filter(|_| cut < Cut::OneRow)),
-        ("Tested", Some(tested(record))),
-    ]
-}
-
-/// Returns the labelled sentences for which a summary with a long outage has no room.
-pub(super) fn details(record: &Record) -> Vec<Line> {
-    vec![
-        ("Total", total(record)),
-        ("Commit", record.findings.commit.map(commit)),
-        ("Benefit", Some(BENEFIT.to_owned())),
-        ("Tested", Some(tested(record))),
-        ("Limits", advice(record)),
-    ]
-}
-
-pub(super) fn table(record: &Record, cut: Cut) -> Table {
-    let mut table =
-        Table::new(&["Added ms", "(95 % interval)"]).numbers(&Rule::ALL.map(Rule::label));
-    let mut previous = String::new();
-    let mut push = |label: &str, clients: &str, is_of_row: &dyn Fn(&Cost) -> bool| {
-        let entries = Rule::ALL.map(|rule| {
-            let own =
-                record.findings.costs.iter().filter(|cost| cost.rule == rule && is_of_row(cost));
-            gravest(own).map(|cost| with_interval(&cost.added))
-        });
-        if entries.iter().any(Option::is_some) {
-            let shown = if previous == label { "" } else { label };
-            table.push(
-                [shown, clients].map(|text| Some(text.to_owned())).into_iter().chain(entries),
-            );
-            label.clone_into(&mut previous);
+/// Returns the commits that each client waits for, and what the wait adds under each controller.
+pub(super) fn curves(record: &Record) -> Table {
+    let mut table = Table::new(&["situation", "client"])
+        .titled("The wait for the controller")
+        .numbers(&["commits (95 % interval)", "commit, ms", "added ms (95 % interval)", "events"]);
+    for curve in &record.findings.controller_curves {
+        let [commits, low, high] = [curve.commits, curve.commits_low, curve.commits_high];
+        let slope = format!("{commits:.2} ({low:.2} to {high:.2})");
+        let mut labels = [curve.situation.label().to_owned(), curve.client.label().to_owned(), slope];
+        for point in &curve.points {
+            let (commit, events) = (milliseconds(point.commit_ms), point.added.events.to_string());
+            let (ms, interval) = (point.added.added_ms.unwrap_or(0.0), point.added.interval_ms());
+            let (low, high) = interval.unwrap_or((ms, ms));
+            let added = format!("{ms:.1} ({low:.1} to {high:.1})");
+            table.push(std::mem::take(&mut labels).into_iter().chain([commit, added, events]));
         }
-    };
-    let is_first = |cost: &Cost| cost.durability == record.first_mode();
-    let (healthy, outages) = ROWS.split_at(2);
-    let is_of = |cost: &Cost, statistic| is_first(cost) && cost.statistic == statistic;
-    for (_, client) in healthy {
-        let is_of_row = |cost: &Cost| is_of(cost, Statistic::P50) && cost.client == *client;
-        push("All in sync, p50", client.label(), &is_of_row);
     }
-    if cut < Cut::OneRow {
-        push("All in sync, p99", "any client", &|cost| is_of(cost, Statistic::P99));
-    }
-    for (situation, client) in outages {
-        let is_of_row =
-            |cost: &Cost| is_first(cost) && (cost.situation, cost.client) == (*situation, *client);
-        push(situation.label(), client.label(), &is_of_row);
-    }
-    let others = match &record.modes[..] {
-        [_, mode] if mode.len() <= 11 => format!("With {}", mode_label(mode)),
-        _ => "Other modes".to_owned(),
-    };
-    push(&others, "worst of all cases", &|cost| {
-        !is_first(cost) && cost.statistic != Statistic::P99
-    });
     table
 }
 
-/// Picks the added latency to show for a group of `values`: the largest that the measurements
-/// confirmed. If none was confirmed, picks the one whose confidence interval reaches furthest from
-/// zero, preferring undecided ones.
-fn gravest<'a>(values: impl Iterator<Item = &'a Cost>) -> Option<&'a Cost> {
-    let rank = |cost: &Cost| match (cost.added.finding, cost.added.interval_ms()) {
-        (Finding::Cost, _) => (2, cost.added.added_ms.unwrap_or(0.0)),
-        (finding, interval) => (
-            u8::from(finding == Finding::Undecided),
-            interval.map_or(f64::INFINITY, |(low, high)| high.max(-low)),
-        ),
-    };
-    values.max_by(|one, other| {
-        let (one, other) = (rank(one), rank(other));
-        one.0.cmp(&other.0).then(one.1.total_cmp(&other.1))
-    })
+/// Returns the labelled sentences on the short measurement.
+pub(super) fn lines(record: &Record) -> Vec<Line> {
+    let healthy = record.modes.iter().map(|mode| healthy(record, mode));
+    vec![
+        ("Total", total(record)),
+        ("Scaling", Some(SCALING.to_owned()).filter(|_| !record.plan.outages().is_empty())),
+        ("Healthy", joined([headline::in_sync(record)].into_iter().chain(healthy))),
+        ("Commit", record.findings.commit.map(commit)),
+        ("Benefit", Some(BENEFIT.to_owned())),
+        ("Advice", advice(record)),
+        ("Tested", joined([Some(tested(record)), settings(record)])),
+    ]
+}
+
+pub(super) fn table(record: &Record) -> Table {
+    let mut table =
+        Table::new(&["Added ms", "(95 % interval)"]).numbers(&Rule::ALL.map(Rule::label));
+    let mut previous = String::new();
+    for row in ROWS {
+        let own = record.first_costs().filter(|cost| cost.statistic != Statistic::P99);
+        let own = own.filter(|cost| (cost.situation, cost.client) == row);
+        let Some([_, situation, client]) = own.clone().next().map(row_labels) else { continue };
+        let shown = if situation == previous { String::new() } else { situation.clone() };
+        table.push([shown, client].into_iter().chain(own.map(|cost| with_interval(&cost.added))));
+        previous = situation;
+    }
+    table
 }
 
 /// Formats the total time for which an outage blocked consumers and `acks=all` producers.
@@ -150,21 +118,8 @@ fn total(record: &Record) -> Option<String> {
     Some(format!("Reads and acks=all writes waited {parts}{}.", backoff.unwrap_or_default()))
 }
 
-/// Says how the waits depend on the timeouts and on the outage in Kafka.
-fn scaling(record: &Record) -> Option<String> {
-    let (situation, _) = *record.plan.outages().last()?;
-    let detection = "Kafka removes a stopped follower after its session timeout of 9 s, and a slow \
-                     one after 30 to 45 s.";
-    Some(match situation {
-        Situation::BelowMinIsr => {
-            format!("{detection} The gate adds the rest of the outage, and the catching up.")
-        }
-        _ => format!("{detection} A longer outage adds nothing to that."),
-    })
-}
-
 /// Gives the median latency of writes with all replicas in sync, if `mode` was measured.
-pub(super) fn healthy(record: &Record, mode: &str) -> Option<String> {
+fn healthy(record: &Record, mode: &str) -> Option<String> {
     let [leader, all] = [Client::Acks1Writes, Client::AcksAllWrites].map(|client| {
         let mut values = record.findings.healthy.iter();
         let own = values.find(|one| one.client == client && one.durability == mode);
@@ -178,14 +133,14 @@ pub(super) fn healthy(record: &Record, mode: &str) -> Option<String> {
     ))
 }
 
-/// Describes the load and the timeouts of the short measurement, if it ran.
+/// Describes the cluster of the short measurement, if it ran.
 pub(super) fn conditions(record: &Record) -> Option<String> {
     let plan = &record.plan;
     (!record.modes.is_empty()).then(|| {
         format!(
-            "The other values are for one partition at {RATE_PER_S} records/s, with outages of {} \
-             ms and a lag limit of {} ms.",
-            plan.outage_ms, plan.lag_limit_ms
+            "The short outages had one partition, {} and a lag limit of {} ms.",
+            mode_label(record.first_mode()),
+            plan.lag_limit_ms
         )
     })
 }
@@ -213,15 +168,14 @@ fn commit(Commit { total_ms, sync_ms, linger_ms, delay_ms }: Commit) -> String {
 
 fn tested(record: &Record) -> String {
     let plan = &record.plan;
-    let voters =
-        if plan.voters() > 1 { format!(", {} voters", plan.voters()) } else { String::new() };
     let mut text = format!(
-        "{}, min ISR {}{voters}, {}",
+        "{}, min ISR {}, {}",
         counted(plan.replication_factor as usize, "ackmark broker"),
         plan.min_isr,
         mode_label(record.first_mode())
     );
-    if let Some(events) = fewest_events(record) {
+    let held = record.first_costs().filter(|cost| cost.statistic == Statistic::Held);
+    if let Some(events) = held.map(|cost| cost.added.events).min() {
         text += &format!(", {} per value", counted(events, "event"));
     }
     text += &format!(". One partition got {RATE_PER_S} records/s");
@@ -232,33 +186,19 @@ fn tested(record: &Record) -> String {
         );
     }
     let LeftOut { paused_events, irregular_events, .. } = record.findings.left_out;
-    let left_out = [
-        (paused_events > 0)
-            .then(|| format!("{} hit by machine pauses", counted(paused_events, "event"))),
-        (irregular_events > 0)
-            .then(|| format!("{} with unexpected ISR changes", counted(irregular_events, "event"))),
-    ];
-    match left_out.into_iter().flatten().reduce(|first, second| format!("{first}, {second}")) {
-        Some(counts) => format!("{text}. Left out: {counts}."),
-        None => format!("{text}."),
+    match paused_events + irregular_events {
+        0 => format!("{text}."),
+        _ => format!(
+            "{text}. Left out: {} hit by machine pauses, {irregular_events} with unexpected ISR \
+             changes.",
+            counted(paused_events, "event")
+        ),
     }
 }
 
-/// Returns the smallest number of outages on which any of the first mode's outage costs is based.
-fn fewest_events(record: &Record) -> Option<usize> {
-    let of_outages =
-        record.findings.costs.iter().filter(|cost| {
-            cost.durability == record.first_mode() && cost.statistic == Statistic::Held
-        });
-    of_outages.map(|cost| cost.added.events).min()
-}
-
 /// Says whether more time would give the values that are missing or undecided.
-pub(super) fn advice(record: &Record) -> Option<String> {
-    let values =
-        record.findings.costs.iter().filter(|cost| {
-            cost.durability == record.first_mode() && cost.statistic != Statistic::P99
-        });
+fn advice(record: &Record) -> Option<String> {
+    let values = record.first_costs().filter(|cost| cost.statistic != Statistic::P99);
     let events = values.clone().map(|cost| cost.added.events);
     let (fewest, most) = events.clone().min().zip(events.max())?;
     let LeftOut { paused_events, irregular_events, .. } = record.findings.left_out;

@@ -44,8 +44,8 @@ pub(crate) struct Record {
     pub(crate) isr_cost_version: u32,
     /// The start of the run, in UTC and RFC 3339.
     pub(crate) started_at: String,
-    /// The durability modes of the short measurement, in order. The list is empty if only the long
-    /// outage was measured.
+    /// The durability mode of the short measurement, of which earlier releases had several. The list
+    /// is empty if only the long outage was measured.
     pub(crate) modes: Vec<String>,
     #[serde(flatten)]
     pub(crate) findings: Findings,
@@ -70,12 +70,16 @@ pub(crate) struct Record {
     pub(crate) results: Vec<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(crate) struct Findings {
     /// One entry for each possible combination of situation, rule, client and durability mode. A
     /// p99 is present only if there were enough samples.
     pub(super) costs: Vec<Cost>,
+    /// How the cost of the wait for the controller grows with the commit time, for each kind of
+    /// outage and each client. The list is empty unless two controllers had six usable outages each.
+    #[serde(default)]
+    pub(super) controller_curves: Vec<Curve>,
     /// How long each kind of outage blocked each client under KIP-966's rules.
     pub(super) waits: Vec<Wait>,
     /// The duration of the controller's commit in the first durability mode. Null if no outage was
@@ -86,6 +90,36 @@ pub(crate) struct Findings {
     /// The latency of each client with all replicas in sync and both rules on.
     #[serde(default)]
     pub(super) healthy: Vec<Healthy>,
+}
+
+/// What the wait for the controller adds for one client, against the commit time.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct Curve {
+    /// The kind of outage.
+    pub(super) situation: Situation,
+    /// The producer or consumer that was timed.
+    pub(super) client: Client,
+    /// The number of commits that the client waits for in one outage, which is the curve's slope.
+    pub(super) commits: f64,
+    /// The lower end of the 95 % confidence interval of `commits`.
+    pub(super) commits_low: f64,
+    /// The upper end of the 95 % confidence interval of `commits`.
+    pub(super) commits_high: f64,
+    /// One entry for each controller, beginning with the fastest.
+    pub(super) points: Vec<Point>,
+}
+
+/// What the wait for one controller adds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct Point {
+    /// The milliseconds that were added to each commit; 0 for the machine's own controller.
+    pub(super) delay_ms: u64,
+    /// The median milliseconds from the leader's proposal until it learned of the commit.
+    pub(super) commit_ms: f64,
+    #[serde(flatten)]
+    pub(super) added: Added,
 }
 
 /// The latency of one client with all replicas in sync.
@@ -155,7 +189,7 @@ pub(super) struct Commit {
 }
 
 /// The numbers of measurements that were excluded from all values, summed over all variants and
-/// durability modes.
+/// controllers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub(super) struct LeftOut {
@@ -255,6 +289,11 @@ impl Record {
         self
     }
 
+    /// Returns the costs of the short measurement's first durability mode.
+    pub(super) fn first_costs(&self) -> impl Iterator<Item = &Cost> + Clone {
+        self.findings.costs.iter().filter(move |cost| cost.durability == self.first_mode())
+    }
+
     /// Returns the mode that the summary's sentences and table are about.
     pub(super) fn first_mode(&self) -> &str {
         self.modes.first().map_or("", String::as_str)
@@ -292,8 +331,9 @@ impl IsrCost {
     /// Returns the name and the text of each workload of the short measurement that has a result.
     /// The long outage has no such file, because `ackmark run` lacks its light clients.
     fn workloads(&self) -> impl Iterator<Item = (String, String)> {
-        let parts = self.record.modes.iter().flat_map(|mode| Kind::ALL.map(|kind| (kind, mode)));
-        parts.filter_map(|(kind, mode)| {
+        let mode = self.record.first_mode();
+        let kinds = self.record.plan.outage_kinds().into_iter().chain([Kind::Healthy]);
+        kinds.filter_map(move |kind| {
             let name = kind.workload_name(mode);
             let result = self.results.iter().find(|result| result.workload.name == name)?;
             let repeats = result.cells.iter().map(|cell| cell.repeats.len()).max()?;

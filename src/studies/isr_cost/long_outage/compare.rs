@@ -4,18 +4,14 @@ use std::collections::BTreeMap;
 
 use super::incident::Incident;
 use super::load::Cause;
-use super::plan::{Gate, SHORT_ONLY_KEYS};
+use super::plan::Gate;
 use super::stored::{LongClient, LongOutage};
 use super::summary::{megabytes_per_s, seconds};
 use crate::analysis::report::document::Table;
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
-use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::config::workload::Fetching;
-use crate::config::workload::fetching::{
-    FETCHERS_PROPERTY, RECEIVE_BUFFER_PROPERTY, SEND_BUFFER_PROPERTY,
-};
-use crate::studies::isr_cost::headline::span;
 use crate::studies::isr_cost::plan::Plan;
+use crate::studies::isr_cost::summary::joined;
 use crate::studies::shared::system::System;
 
 impl LongOutage {
@@ -32,10 +28,11 @@ impl LongOutage {
         ];
         // The defaults are left out, so that the series of earlier releases continue.
         let Fetching { fetchers, socket_buffer_bytes } = self.fetching.unwrap_or(Fetching::KAFKA);
+        let buffer = socket_buffer_bytes.map_or(-1, i64::from).to_string();
         let fetching = [
-            (fetchers != Fetching::KAFKA.fetchers).then(|| (FETCHERS, fetchers.to_string())),
+            (fetchers != Fetching::KAFKA.fetchers).then(|| ("fetchers", fetchers.to_string())),
             (socket_buffer_bytes != Fetching::KAFKA.socket_buffer_bytes)
-                .then(|| (SOCKET_BUFFER, socket_buffer_bytes.map_or(-1, i64::from).to_string())),
+                .then_some(("socket_buffer_bytes", buffer)),
         ];
         let all = settings.into_iter().chain(fetching.into_iter().flatten());
         all.map(|(key, value)| (key.to_owned(), value)).collect()
@@ -48,6 +45,8 @@ impl LongOutage {
         times.extend(self.detection_ms.map(|ms| ("detection".to_owned(), ms)));
         times.extend(self.downtime_ms.map(|ms| ("downtime".to_owned(), ms)));
         times.extend(self.catch_up_ms.map(|ms| ("catching up".to_owned(), ms)));
+        times.extend(self.return_stall_ms.map(|ms| ("stall at the return".to_owned(), ms)));
+        let runs = 1 + usize::from(self.below_min_isr);
         for cost in &self.gate_costs {
             let client = cost.client.label();
             times.push((format!("added worst latency of {client}"), cost.added_ms));
@@ -56,7 +55,7 @@ impl LongOutage {
                 ("time late", [cost.late_with_ms, cost.late_without_ms]),
             ] {
                 let name = |gate: Gate| format!("{measure} of {client} {}", gate.label());
-                times.extend(Gate::BOTH.map(name).into_iter().zip(values));
+                times.extend(Gate::BOTH.map(name).into_iter().zip(values).take(runs));
             }
         }
         times
@@ -68,20 +67,8 @@ impl LongOutage {
     pub(in crate::studies::isr_cost) fn single_values(&self, plan: &Plan) -> SingleValues {
         let mut settings = self.settings();
         settings.extend(plan.settings.clone());
-        settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
         settings.insert("replication_factor".to_owned(), plan.replication_factor.to_string());
         settings.insert("min_isr".to_owned(), plan.min_isr.to_string());
-        // What follows from Kafka's properties is no further setting.
-        let properties = plan.settings.get(PROPERTIES_KEY).map_or("", String::as_str);
-        for (property, key) in [
-            (FETCHERS_PROPERTY, FETCHERS),
-            (RECEIVE_BUFFER_PROPERTY, SOCKET_BUFFER),
-            (SEND_BUFFER_PROPERTY, SOCKET_BUFFER),
-        ] {
-            if self.system == System::Kafka && properties.contains(property) {
-                settings.remove(key);
-            }
-        }
 
         let time = |name: String, ms: f64, is_judged: bool| SingleValue {
             name,
@@ -127,21 +114,14 @@ impl LongOutage {
 
     /// Returns each value's name and text.
     fn texts(&self) -> Vec<(String, String)> {
-        let mut texts = Vec::new();
-        let rate = self.copy_bytes_per_s.map(megabytes_per_s);
-        texts.extend(rate.map(|rate| (COPYING_RATE.to_owned(), rate)));
-        texts.extend(self.controller_wait_ms.map(|wait| {
-            let ms = span([wait.shortest, wait.longest].into_iter());
-            (CONTROLLER_WAIT.to_owned(), format!("{ms} ms"))
-        }));
-        texts.extend(self.times_ms().into_iter().map(|(name, ms)| (name, seconds(ms))));
-        texts
+        let rate = self.copy_bytes_per_s.map(|rate| (COPYING_RATE.to_owned(), megabytes_per_s(rate)));
+        let wait = self.rejoining().map(|wait| (CONTROLLER_WAIT.to_owned(), wait));
+        let times = self.times_ms().into_iter().map(|(name, ms)| (name, seconds(ms)));
+        rate.into_iter().chain(wait).chain(times).collect()
     }
 }
 
 const RATE: &str = "rate_bytes_per_s";
-const FETCHERS: &str = "fetchers";
-const SOCKET_BUFFER: &str = "socket_buffer_bytes";
 const COPYING_RATE: &str = "copying rate";
 /// Histories hold the shortest wait, which is one commit. The longest is one commit or two by chance.
 const CONTROLLER_WAIT: &str = "controller wait when followers rejoin";
@@ -165,7 +145,7 @@ pub(in crate::studies::isr_cost) fn headline(
             "For the {noun}, the min-ISR gate adds {base} to acks=1 reads in BASE and {new} in NEW."
         )
     });
-    added.into_iter().chain(copying).reduce(|added, copying| format!("{added} {copying}"))
+    joined([added, copying])
 }
 
 /// Returns the values of `incident` in two runs side by side. The table is empty if neither had it.

@@ -8,7 +8,7 @@ use super::socket_buffer::Connections;
 use super::stored::{Extremes, GateCost, LongClient, LongOutage};
 use crate::analysis::results::clocks::Link;
 use crate::analysis::results::outages::long::LongOutageDetails;
-use crate::analysis::results::outages::{HoldUp, Outage};
+use crate::analysis::results::outages::{HoldUp, Outage, TIMELINE_STEPS};
 use crate::analysis::results::schema::{Repeat, RunResult, StatusReason};
 use crate::analysis::statistics::median::lower_median;
 use crate::config::workload::Workload;
@@ -96,7 +96,7 @@ impl<'a> Event<'a> {
 
     /// Returns whether the min-ISR gate of `plan` closed in this run.
     pub(crate) fn fell_below_min_isr(self, plan: &LongPlan) -> bool {
-        self.details.smallest_isr.is_some_and(|size| size < plan.min_isr as usize)
+        self.details.smallest_isr.is_some_and(|size| size < plan.cluster.min_isr as usize)
     }
 
     /// Returns the nanoseconds from the start of the outage until the brokers' return.
@@ -129,6 +129,24 @@ impl<'a> Event<'a> {
         }
     }
 
+    /// Returns the worst latency of the `acks=all` writes that stalled after the end of the fault.
+    /// Twice the threshold for late records tells a stall from the pauses of a busy machine.
+    fn return_stall_ms(self) -> Option<f64> {
+        let writes = self.details.writes.as_ref()?;
+        let ages_ns = writes.timeline_us.iter().map(|us| us * 1_000);
+        // A wait that began during the fault has another cause.
+        let later = ages_ns.skip(TIMELINE_STEPS as usize - 1);
+        let worst_ns = later.skip_while(|ns| *ns > writes.threshold_ns).max()?;
+        (worst_ns > 2 * writes.threshold_ns).then(|| ms(worst_ns))
+    }
+
+    /// Returns the nanoseconds of the catching up that grow with the backlog. The controller's
+    /// commits do not.
+    fn copying_ns(self, incident: Incident) -> u64 {
+        let commits_ns = self.details.rejoin_waits_ns.map_or(0, |(_, longest)| longest);
+        self.catch_up_ns(incident).saturating_sub(commits_ns).max(CATCH_UP_NS_MIN)
+    }
+
     /// Returns the rate at which records reached the readers after the followers' return, as a
     /// multiple of the load. Under the min-ISR gate, a record is read once a follower has copied it.
     fn copy_speed(self, incident: Incident, records_per_s: f64) -> f64 {
@@ -137,7 +155,7 @@ impl<'a> Event<'a> {
         // Each pair is the seconds of load that were read, and the seconds that this took.
         let (read_s, took_s) = match &self.outage.reads {
             Some(reads) if self.outage.recovered => {
-                let took_s = seconds(self.catch_up_ns(incident));
+                let took_s = seconds(self.copying_ns(incident));
                 (fault_s + took_s - seconds(reads.threshold_ns), took_s)
             }
             _ => (
@@ -227,6 +245,7 @@ fn unmeasured(plan: &LongPlan, workload: &Workload, links: &[Link]) -> LongOutag
         incident: plan.incident,
         outage_ms: whole_ms(load.outage),
         followers: plan.faulty_brokers(),
+        led_nothing: plan.incident != Incident::Freeze && load.partitions == 1,
         rate_bytes_per_s: load.bytes_per_s,
         lowered: load.lowered,
         partitions: load.partitions,
@@ -245,6 +264,7 @@ fn unmeasured(plan: &LongPlan, workload: &Workload, links: &[Link]) -> LongOutag
         detection_ms: None,
         catch_up_ms: None,
         copy_bytes_per_s: None,
+        return_stall_ms: None,
         controller_wait_ms: None,
         gate_costs: Vec::new(),
         recovered_without: false,
@@ -301,12 +321,17 @@ pub(crate) fn of(
     let copy_speed = with.copy_speed(incident, load.bytes_per_s / f64::from(load.record_bytes));
     // A slow disk has written an unknown part of its backlog by the end of the outage.
     let shows_copying = incident != Incident::SlowDisk && (below_min_isr || with.has_recovered());
+    // Followers also copy during a commit, so a long commit hides how long they needed.
+    let delay = workload.cells()[0].cluster.commit_delay + workload.cluster.controller_rtt;
+    let shows_copying = shows_copying && delay <= Duration::from_nanos(with.copying_ns(incident));
+    let has_restarted = matches!(incident, Incident::Restart | Incident::Crash);
     LongOutage {
         below_min_isr,
         downtime_ms: with.details.downtime_ns.map(ms),
         detection_ms: without.details.detection_ns.map(ms),
         catch_up_ms: with.has_recovered().then(|| ms(with.catch_up_ns(incident))),
         copy_bytes_per_s: shows_copying.then(|| (copy_speed * load.bytes_per_s).round()),
+        return_stall_ms: with.return_stall_ms().filter(|_| has_restarted && !below_min_isr),
         controller_wait_ms: with.details.rejoin_waits_ns.map(extremes),
         gate_costs: LongClient::ALL.into_iter().filter(is_measured).filter_map(cost).collect(),
         recovered_without: without.has_recovered(),

@@ -8,7 +8,6 @@
 
 pub(super) mod compare;
 pub(crate) mod findings;
-pub(super) mod headline;
 pub(crate) mod incident;
 pub(crate) mod load;
 pub(super) mod picture;

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
-use toml::{Table, Value};
+use toml::Value;
 
 use super::incident::Incident;
 use super::load::{Adjustable, Lowered};
@@ -14,18 +14,14 @@ use crate::config::ConfigError;
 use crate::config::setup::producers::JAVA_LINGER;
 use crate::config::units::{show_duration, show_size};
 use crate::config::workload::{Cluster, Fetching, Site, Workload};
+use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::{BrokerId, DurabilityMode};
-use crate::studies::isr_cost::plan::{
-    Choices, IN_FLIGHT, KAFKA_CONTROLLER, LAG_LIMIT_KEY, LINGER_KEY, workload_tables,
-};
+use crate::studies::isr_cost::plan::{Choices, KAFKA_CONTROLLER, LINGER_KEY, Outline, Plan, fault};
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::segments::{MIB, rounded_down};
-use crate::studies::shared::settings;
 use crate::studies::shared::system::System;
 
-/// The batch size of the load, in bytes.
-const BATCH_BYTES: u64 = 512 << 10;
 /// The allowed lengths of the outage. The shortest outlasts the latest detection under Kafka's
 /// session timeout by [`BELOW_MIN_ISR_MIN`].
 pub(crate) const LENGTHS: RangeInclusive<Duration> =
@@ -51,9 +47,6 @@ const PARTITIONS_PER_LEAD_S: u32 = 200;
 pub(crate) const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
 /// The bytes that a workload allows for the framing of a batch with one record.
 const BATCH_OVERHEAD_BYTES: u64 = 128;
-/// The user's settings that apply only to the short measurement. A retention limit could delete the
-/// backlog before the followers have copied it.
-pub(super) const SHORT_ONLY_KEYS: [&str; 2] = [LAG_LIMIT_KEY, "retention_bytes"];
 
 /// The flags that describe the long outage.
 #[derive(Clone, Copy, Debug)]
@@ -108,14 +101,11 @@ pub(crate) struct LongPlan {
     pub(crate) incident: Incident,
     pub(crate) load: LongChoices,
     pub(crate) mode: DurabilityMode,
-    pub(crate) replication_factor: u32,
-    pub(super) min_isr: u32,
-    is_null_test: bool,
+    pub(crate) cluster: Plan,
     threads: Threads,
     /// The longest emulated round trip between two brokers.
     round_trip: Duration,
-    /// The keys of `[cluster]` and `[load]` that the flags set.
-    settings: BTreeMap<String, String>,
+    lag_limit: Duration,
 }
 
 impl LongPlan {
@@ -132,33 +122,31 @@ impl LongPlan {
         if incident == Incident::Freeze && choices.min_isr <= 1 {
             return Err("the min-ISR gate cannot act with min ISR 1".to_owned());
         }
-        let mut settings = choices.settings_with_controller();
-        settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
-        let session = settings::duration(&settings, "session_timeout");
-        let session = session.unwrap_or(Cluster::session_timeout().default);
-        if let Some(least) = least_outage(incident, session).filter(|least| load.outage < *least) {
+        let plan = LongPlan {
+            incident,
+            load,
+            mode: choices.mode.unwrap_or(DurabilityMode::Fsync),
+            cluster: Plan::of_cluster(choices)?,
+            threads,
+            round_trip: Duration::ZERO,
+            lag_limit: Duration::ZERO,
+        };
+        // Only the workload has the timeouts that will run, since Kafka's properties set them too.
+        let workload = plan.workload(Gate::With, LEAD).map_err(|error| with_sources(&error))?;
+        let lag_limit = workload.cluster.replica_lag_time_max;
+        if lag_limit <= workload.cluster.replica_fetch_wait_max {
+            return Err("replica_lag_time_max must exceed replica_fetch_wait_max".to_owned());
+        }
+        let least = least_outage(incident, &workload.cluster);
+        if let Some(least) = least.filter(|least| load.outage < *least) {
             return Err(format!(
                 "with a session timeout of {}, a {} needs a --long-outage of at least {}",
-                show_duration(session),
+                show_duration(workload.cluster.session_timeout),
                 incident.noun(),
                 show_duration(least)
             ));
         }
-        let plan = LongPlan {
-            incident,
-            load,
-            mode: choices.modes.first().copied().unwrap_or(DurabilityMode::Fsync),
-            replication_factor: choices.replication_factor,
-            min_isr: choices.min_isr,
-            is_null_test: choices.is_null_test,
-            threads,
-            round_trip: Duration::ZERO,
-            settings,
-        };
-        // An invalid setting is reported when the workload of a run is built.
-        let workload = plan.workload(Gate::With, LEAD);
-        let round_trip = workload.as_ref().map_or(Duration::ZERO, longest_round_trip);
-        Ok(LongPlan { round_trip, ..plan })
+        Ok(LongPlan { round_trip: longest_round_trip(&workload), lag_limit, ..plan })
     }
 
     /// Returns the followers' connections over the emulated distance.
@@ -167,7 +155,7 @@ impl LongPlan {
             fetching: self.load.fetching,
             round_trip: self.round_trip,
             incident: self.incident,
-            replicas: self.replication_factor,
+            replicas: self.cluster.replication_factor,
             partitions: self.load.partitions,
         }
     }
@@ -180,7 +168,7 @@ impl LongPlan {
     /// Returns how many brokers the incident affects. A freeze takes the ISR below min ISR.
     pub(crate) fn faulty_brokers(&self) -> u32 {
         match self.incident {
-            Incident::Freeze => self.replication_factor - self.min_isr + 1,
+            Incident::Freeze => self.cluster.replication_factor - self.cluster.min_isr + 1,
             _ => 1,
         }
     }
@@ -188,9 +176,8 @@ impl LongPlan {
     /// Returns whether the ISR is expected to fall below min ISR, so that a second run is needed. A
     /// slow follower stays in the ISR for at least the lag limit.
     pub(crate) fn expects_gate(&self) -> bool {
-        let leaves_isr = self.incident != Incident::SlowDisk
-            || self.load.outage > Cluster::replica_lag_time_max().default;
-        leaves_isr && self.replication_factor - self.faulty_brokers() < self.min_isr
+        let leaves_isr = self.incident != Incident::SlowDisk || self.load.outage > self.lag_limit;
+        leaves_isr && self.cluster.replication_factor - self.faulty_brokers() < self.cluster.min_isr
     }
 
     fn records_per_s(&self) -> i64 {
@@ -223,11 +210,10 @@ impl LongPlan {
     /// followers' return.
     pub(crate) fn workload(&self, gate: Gate, catch_up: Duration) -> Result<Workload, ConfigError> {
         let is_kafka = self.load.system == System::Kafka;
-        let has_gate = gate == Gate::With || self.is_null_test;
+        let has_gate = gate == Gate::With || self.cluster.null_test;
         let mut keys = self.default_keys();
-        keys.extend(self.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
         // Kafka cannot switch the gate off, but a topic with min ISR 1 never falls below it.
-        let min_isr = if is_kafka && !has_gate { 1 } else { self.min_isr };
+        let min_isr = if is_kafka && !has_gate { 1 } else { self.cluster.min_isr };
         keys.insert("min_isr", min_isr.to_string());
         keys.insert("duration", format!("{}ms", (self.until_return() + catch_up).as_millis()));
 
@@ -244,10 +230,10 @@ impl LongPlan {
             record_bytes = [record_bytes]
             system = [system]
         };
-        let mut document = workload_tables(&gate.workload_name(self.incident), &keys, matrix);
-        document.insert("election".to_owned(), toml::toml! { compat = "kafka-4.2" }.into());
         let faults = vec![self.fault(); self.faulty_brokers() as usize];
-        document.insert("fault".to_owned(), faults.into());
+        let outline = Outline { name: gate.workload_name(self.incident), keys, matrix, faults };
+        let mut document = self.cluster.document(outline, &[]);
+        document.insert("election".to_owned(), toml::toml! { compat = "kafka-4.2" }.into());
         let mut workload = Workload::from_text(Path::new("isr-cost"), &document.to_string())?;
         workload.cluster.fetching = Some(self.load.fetching);
         Ok(workload)
@@ -255,17 +241,15 @@ impl LongPlan {
 
     /// Returns the keys of `[cluster]` and `[load]` before the user's settings. The timeouts keep
     /// their defaults, which are Kafka's.
-    fn default_keys(&self) -> BTreeMap<&str, String> {
+    fn default_keys(&self) -> BTreeMap<&'static str, String> {
         let LongChoices { partitions, record_bytes, system, .. } = self.load;
         // Each shard of ackmark's brokers has one fetcher for each leader.
         let shards = if system == System::Kafka { 1 } else { self.load.fetching.fetchers };
         // The survey's plan divides the cores among three brokers.
         let is_usual = system != System::Kafka
-            && self.replication_factor <= REPLICAS
+            && self.cluster.replication_factor <= REPLICAS
             && shards <= u32::from(self.threads.shards);
         let mut keys = BTreeMap::from([
-            ("brokers", self.replication_factor.to_string()),
-            ("replication_factor", self.replication_factor.to_string()),
             ("shards", shards.to_string()),
             ("pin", (self.threads.are_pinned && is_usual).to_string()),
             ("segment_bytes", show_size(self.segment_bytes())),
@@ -273,8 +257,6 @@ impl LongPlan {
             ("repeats", "1".to_owned()),
             ("warmup", "0s".to_owned()),
             ("level_window", "0s".to_owned()),
-            ("batch_bytes", show_size(BATCH_BYTES)),
-            ("in_flight_max", IN_FLIGHT.to_string()),
             ("linger", show_duration(JAVA_LINGER)),
             ("retry", "until-acknowledged".to_owned()),
         ]);
@@ -306,19 +288,11 @@ impl LongPlan {
             Incident::Crash => ("kill", FAULTY_BROKER),
             Incident::SlowDisk => ("slow-write", FAULTY_BROKER),
         };
-        let mut fields = vec![
-            ("kind", kind.to_owned()),
-            ("target", target.to_owned()),
-            ("at", format!("{}ms", self.lead().as_millis())),
-            ("for", format!("{}ms", self.load.outage.as_millis())),
-        ];
-        if self.incident == Incident::SlowDisk {
-            // Every broker has a replica of every partition, and so writes the whole load.
-            let us_per_mb = 1e12 / (SLOW_DISK_FRACTION * self.load.bytes_per_s);
-            fields.push(("by", format!("{}us", us_per_mb.ceil())));
-        }
-        let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
-        Value::Table(fields.collect::<Table>())
+        // Every broker has a replica of every partition, and so writes the whole load.
+        let us_per_mb = (1e12 / (SLOW_DISK_FRACTION * self.load.bytes_per_s)).ceil();
+        let by = (self.incident == Incident::SlowDisk).then(|| ("by", format!("{us_per_mb}us")));
+        let [at_ms, for_ms] = [self.lead(), self.load.outage].map(|time| time.as_millis() as u64);
+        fault(kind, target, at_ms, for_ms, by)
     }
 }
 
@@ -331,12 +305,12 @@ fn longest_round_trip(workload: &Workload) -> Duration {
 }
 
 /// Returns the shortest outage, in whole seconds, that outlasts the latest detection of `incident`
-/// under the timeout `session`. Returns `None` if the incident does not depend on that timeout.
-fn least_outage(incident: Incident, session: Duration) -> Option<Duration> {
-    let fenced = session + session / SESSION_CHECKS;
+/// in `cluster`. Returns `None` if the incident does not depend on the session timeout.
+fn least_outage(incident: Incident, cluster: &Cluster) -> Option<Duration> {
+    let fenced = cluster.session_timeout + cluster.session_timeout / SESSION_CHECKS;
     let detection = match incident {
         // A leader removes a follower after 1.5 lag limits even if the session has not expired.
-        Incident::Freeze => fenced.min(Cluster::replica_lag_time_max().default * 3 / 2),
+        Incident::Freeze => fenced.min(cluster.replica_lag_time_max * 3 / 2),
         Incident::Crash => fenced,
         Incident::Restart | Incident::SlowDisk => return None,
     };

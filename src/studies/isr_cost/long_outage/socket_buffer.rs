@@ -98,20 +98,15 @@ impl LongOutage {
         })
     }
 
-    /// Returns whether the buffers keep the followers among `replicas` from ever catching up.
-    pub(super) fn exceeds_buffers(&self, replicas: u32) -> bool {
-        let limit = self.connections(replicas).and_then(Connections::catch_up_limit);
-        limit.is_some_and(|limit| self.rate_bytes_per_s >= limit)
-    }
-
     /// Names the buffers' limit and its remedy, if that limit was the bottleneck of the followers
     /// among `replicas`, or would be the next. The remedy suffices for the load before any lowering.
     pub(super) fn on_buffers(&self, replicas: u32) -> Option<String> {
         let connections = self.connections(replicas)?;
         let reached = self.copy_bytes_per_s.unwrap_or(self.rate_bytes_per_s);
-        let opening = if reached >= BOTTLENECK_FRACTION * connections.catch_up_limit()? {
+        let limit = connections.catch_up_limit()?;
+        let opening = if reached >= BOTTLENECK_FRACTION * limit {
             "The limit is the TCP window"
-        } else if self.overloaded || self.exceeds_buffers(replicas) {
+        } else if self.overloaded || self.rate_bytes_per_s >= limit {
             "The TCP window would not suffice either"
         } else {
             return None;

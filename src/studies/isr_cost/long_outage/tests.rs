@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::findings::{self, Event, Unusable};
-use super::headline;
 use super::incident::Incident;
 use super::load::{Adjustable, Cause};
 use super::plan::{Gate, LongChoices, LongPlan, Threads};
@@ -15,13 +14,15 @@ use crate::analysis::results::schema::{RunResult, StatusReason};
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 use crate::config::workload::{FaultKind, Fetching, Role, Target};
 use crate::kafka::types::{BrokerId, HwmGate};
-use crate::studies::isr_cost::cautions;
 use crate::studies::isr_cost::plan::{Choices, Plan};
-use crate::studies::isr_cost::tests::choices;
+use crate::studies::isr_cost::tests::{choices, record_of, words};
+use crate::studies::isr_cost::{cautions, summary};
 use crate::studies::shared::system::System;
 
 const THREADS: Threads = Threads { shards: 4, producers: 2, are_pinned: true };
 const LEAD_S: f64 = 5.0;
+/// The longest wait for the controller when the followers rejoin.
+const REJOIN_NS: u64 = 52_600_000;
 const RECORDS_PER_S: f64 = 50_000.0;
 
 fn load(outage_s: u64, system: System) -> LongChoices {
@@ -48,7 +49,7 @@ fn plan_of(incident: Incident, replicas: u32, min_isr: u32, outage_s: u64) -> Lo
 }
 
 fn sentences(incidents: &[LongOutage], replicas: u32, min_isr: u32) -> String {
-    headline::of(incidents, &Plan::of_cluster(&choices(replicas, min_isr, &[])).unwrap())
+    words(&summary::render(&record_of(&choices(replicas, min_isr, &[]), incidents)))
 }
 
 /// Simulates a run in which the followers copy `speed` times as fast as the load, and the load goes
@@ -83,14 +84,15 @@ fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
         _ => (held(detection_s, detection_s + catch_up_s), detection_s),
     };
     let same_s = if plan.expects_gate() { outage_s } else { detection_s };
+    let rejoin_ns = if is_ours && leaves_isr { REJOIN_NS } else { 0 };
     let details = LongOutageDetails {
         detection_ns: leaves_isr.then(|| ns(detection_s)),
-        smallest_isr: Some((plan.replication_factor - absent) as usize),
+        smallest_isr: Some((plan.cluster.replication_factor - absent) as usize),
         downtime_ns: matches!(plan.incident, Incident::Restart | Incident::Crash)
             .then(|| ns(outage_s)),
-        incomplete_after_return_ns: ns(catch_up_s),
-        late_after_return_ns: ns(catch_up_s),
-        rejoin_waits_ns: (is_ours && leaves_isr).then_some((26_200_000, 52_600_000)),
+        incomplete_after_return_ns: ns(catch_up_s) + rejoin_ns,
+        late_after_return_ns: ns(catch_up_s) + rejoin_ns,
+        rejoin_waits_ns: (is_ours && leaves_isr).then_some((26_200_000, REJOIN_NS)),
         healthy_writes_ns: Some(2_100_000),
         writes: held(same_s, same_s),
         reads: held(same_s, same_s),
@@ -174,18 +176,91 @@ fn a_gate_that_never_closed_costs_nothing_and_the_headline_says_what_would_close
         |incident, replicas, min_isr| measured(&plan_of(incident, replicas, min_isr, 20), 3.0).0;
     let spared = [Incident::Restart, Incident::Crash].map(|incident| found(incident, 3, 2));
     assert!(spared.iter().flat_map(|long| &long.gate_costs).all(|cost| cost.added_ms == 0.0));
-    assert_eq!(
-        sentences(&spared, 3, 2),
-        "When one broker restarts or crashes, with an outage of 20 s at 50 MB/s, the min-ISR gate \
-         costs nothing, because the ISR never falls below min ISR. It would with min ISR 3 or with \
-         2 replicas. Kafka has had the gate since 3.7."
-    );
-    assert!(sentences(&[found(Incident::Crash, 3, 1)], 3, 1).contains("It would with min ISR 3. "));
+    let text = sentences(&spared, 3, 2);
+    let opening = "When one broker restarts or crashes, with an outage of 20 s at 50 MB/s, the \
+                   min-ISR gate never closes and costs nothing. The wait for the controller delays \
+                   an ISR change by 26.2 to 53 ms. Worst wait";
+    assert!(text.starts_with(opening), "{text}");
+    assert!(text.contains("would close the gate with min ISR 3 or with 2 replicas."), "{text}");
+    // No value is shown for the run without the gate, which never took place.
+    assert!(text.contains("restart 0.0 0.1 0.1 0.1 crash 0.0 7.2 7.2 7.2 "), "{text}");
+    assert!(sentences(&[found(Incident::Crash, 3, 1)], 3, 1).contains("gate with min ISR 3. "));
 
     let text =
         sentences(&[Incident::Restart, Incident::SlowDisk].map(|one| found(one, 2, 2)), 2, 2);
-    assert!(text.contains("makes acks=1 readers wait 20 s instead of 0.10 s."), "{text}");
-    assert!(text.contains("It would if a slow follower fell 45 s behind."), "{text}");
+    assert!(text.contains("the min-ISR gate adds 20 s to acks=1 reads and 20 s to"), "{text}");
+    assert!(text.contains("restart 0.0/0.0 20.0/0.1 20.0/20.0 20.0/0.1 "), "{text}");
+    assert!(text.contains("would close the gate if its broker fell 45 s behind."), "{text}");
+}
+
+/// Returns the findings of the one run of `plan`, after `change` has altered its details.
+fn altered(plan: &LongPlan, change: impl Fn(&mut LongOutageDetails)) -> LongOutage {
+    let mut result = result(plan, Gate::With, 3.0);
+    let outage = &mut result.cells[0].steady_state.as_mut().unwrap().windows[0].outages[0];
+    change(outage.long.as_deref_mut().unwrap());
+    let workload = plan.workload(Gate::With, Duration::from_secs(60)).unwrap();
+    findings::of(plan, &workload, Event::usable(plan, &result).unwrap(), None)
+}
+
+#[test]
+fn a_stall_of_acks_all_is_put_down_to_catching_up_only_if_it_began_after_the_return() {
+    // Step 50 is the first after the fault.
+    let stalled = |incident, ages_ms: &[(usize, u64)]| {
+        altered(&plan_of(incident, 3, 2, 20), |details| {
+            let writes = details.writes.as_mut().unwrap();
+            (writes.threshold_ns, writes.timeline_us) = (260_000_000, vec![5_000; 100]);
+            ages_ms.iter().for_each(|(step, ms)| writes.timeline_us[*step] = 1_000 * ms);
+        })
+    };
+    let stall_ms =
+        |incident, ages_ms: &[(usize, u64)]| stalled(incident, ages_ms).return_stall_ms;
+    assert_eq!(stall_ms(Incident::Crash, &[(22, 9_000), (58, 3_300)]), Some(3_300.0));
+    assert_eq!(stall_ms(Incident::Crash, &[(49, 9_000), (50, 9_400)]), None);
+    assert_eq!(stall_ms(Incident::Restart, &[(1, 3_300), (58, 500)]), None);
+    assert_eq!(stall_ms(Incident::SlowDisk, &[(58, 3_300)]), None);
+
+    let text = sentences(&[stalled(Incident::Restart, &[(58, 3_300)])], 3, 2);
+    let sentence = "acks=all writes stall for 3.3 s, because the high watermark waits for it to";
+    assert!(text.contains(sentence), "{text}");
+    assert!(!sentences(&[stalled(Incident::Restart, &[])], 3, 2).contains("stall"));
+}
+
+#[test]
+fn a_slow_controller_is_named_and_does_not_change_the_copying_rate() {
+    let found = |delay: &str, commits_ns: u64| {
+        let choices = choices(3, 2, &[("commit_delay", delay)]);
+        let plan = LongPlan::new(Incident::Restart, &choices, load(20, System::Ackmark), THREADS);
+        let found = altered(&plan.unwrap(), |details| {
+            details.rejoin_waits_ns = Some((commits_ns / 2, commits_ns));
+            details.incomplete_after_return_ns += commits_ns - REJOIN_NS;
+        });
+        (found.copy_bytes_per_s, words(&summary::render(&record_of(&choices, &[found]))))
+    };
+    let (rate, text) = found("2s", 4_000_000_000);
+    assert_eq!(rate, Some(150e6));
+    assert!(text.contains("The flags set commit_delay=2s."), "{text}");
+    // Such a commit outlasts the 10 s of copying.
+    assert_eq!(found("11s", 22_000_000_000).0, None);
+}
+
+#[test]
+fn an_incident_is_planned_and_reported_with_the_timeouts_that_it_runs_with() {
+    let planned = |incident, system, outage_s, settings: &[(&str, &str)]| {
+        LongPlan::new(incident, &choices(2, 2, settings), load(outage_s, system), THREADS)
+    };
+    let slow_disk = |lag| {
+        planned(Incident::SlowDisk, System::Ackmark, 24, &[("replica_lag_time_max", lag)])
+    };
+    assert_eq!(["10s", "24s"].map(|lag| slow_disk(lag).unwrap().expects_gate()), [true, false]);
+    assert!(slow_disk("500ms").is_err() && slow_disk("501ms").is_ok());
+
+    let timeouts = "broker.session.timeout.ms=18000,replica.lag.time.max.ms=10000";
+    let crash = |outage_s| {
+        planned(Incident::Crash, System::Kafka, outage_s, &[("kafka_properties", timeouts)])
+    };
+    assert!(crash(21).unwrap_err().ends_with("--long-outage of at least 22s"));
+    let text = sentences(&[measured(&crash(22).unwrap(), 3.0).0], 2, 2);
+    assert!(text.contains("timeout was 18 s") && text.contains("the lag limit 10 s."), "{text}");
 }
 
 #[test]
@@ -208,8 +283,8 @@ fn a_broker_that_no_reader_waited_for_has_no_copying_rate_until_it_rejoins() {
 }
 
 #[test]
-fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
-    let settings = [("replica_lag_time_max", "1s"), ("retention_bytes", "8MiB"), ("linger", "2ms")];
+fn the_two_workloads_differ_only_in_the_gate_and_have_the_user_s_settings() {
+    let settings = [("replica_lag_time_max", "10s"), ("linger", "2ms")];
     let workloads = |choices: &Choices, system| {
         let plan = LongPlan::new(Incident::Freeze, choices, load(20, system), THREADS).unwrap();
         Gate::BOTH.map(|gate| plan.workload(gate, Duration::from_secs(30)).unwrap())
@@ -218,7 +293,7 @@ fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
     let cluster = &with.cluster;
     assert_eq!(
         [cluster.session_timeout, cluster.replica_lag_time_max].map(|time| time.as_secs()),
-        [9, 30]
+        [9, 10]
     );
     assert_eq!((cluster.retention_bytes, with.load.linger.as_millis()), (None, 2));
     assert_eq!((with.faults.len(), with.cells()[0].cluster.shards), (3, 1));
@@ -266,7 +341,7 @@ fn an_outage_in_which_the_gate_cannot_act_is_refused_and_its_neighbour_is_not() 
 #[test]
 fn every_cost_counts_from_the_isr_change_that_decides_the_wait_without_the_gate() {
     let (found, _) = simulated(Incident::Freeze, 20, 3.0, System::Ackmark);
-    assert_eq!((found.detection_ms, found.catch_up_ms), (Some(8_500.0), Some(10_000.0)));
+    assert_eq!((found.detection_ms, found.catch_up_ms), (Some(8_500.0), Some(10_052.6)));
     assert_eq!((found.copy_bytes_per_s, found.catch_up_per_s()), (Some(150e6), Some(0.5)));
     let added_ms = LongClient::ALL.map(|client| found.cost(client).unwrap().added_ms);
     assert_eq!(added_ms, [0.0, 11_500.0, 0.0, 0.0, 11_500.0]);
@@ -282,7 +357,7 @@ fn kafka_has_no_controller_wait_and_no_client_for_which_min_isr_1_is_no_stand_in
         [LongClient::Acks1Writes, LongClient::Acks1Reads, LongClient::OtherPartitions]
     );
     assert_eq!(found.controller_wait_ms, None);
-    assert!(found.tested(3, 2).contains("Min ISR 1 stood in"));
+    assert!(sentences(&[found], 3, 2).contains("Min ISR 1 stood in"));
     let (restart, _) = simulated(Incident::Restart, 20, 3.0, System::Kafka);
     assert_eq!(restart.gate_costs.len(), LongClient::ALL.len(), "one run needs no stand-in");
 }
@@ -290,8 +365,8 @@ fn kafka_has_no_controller_wait_and_no_client_for_which_min_isr_1_is_no_stand_in
 #[test]
 fn followers_that_did_not_catch_up_get_their_copying_rate_from_the_records_read() {
     for (speed, phrase) in [
-        (0.9, "The followers never catch up at this load, because they copy only 45 MB/s"),
-        (1.1, "Catching up at 55 MB/s would then take about 200 s"),
+        (0.9, "the followers never catch up at this load, because they copy only 45 MB/s"),
+        (1.1, "catching up at 55 MB/s would take about 200 s"),
     ] {
         let (found, _) = simulated(Incident::Freeze, 20, speed, System::Ackmark);
         assert_eq!(found.catch_up_ms, None);

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::long_outage::LongWork;
-use super::schedule::{FIXED_S, Schedule};
+use super::schedule::{FIXED_S, MARGIN, Schedule};
 use super::{Job, Measurement, lowering};
-use crate::analysis::report::words::listed;
+use crate::analysis::report::words::{counted, listed};
 use crate::config::units::show_duration;
 use crate::studies::isr_cost::long_outage::incident::Incident;
 use crate::studies::isr_cost::plan::{Plan, SyncTimes};
@@ -17,9 +17,6 @@ use crate::studies::shared::summary::number;
 
 /// The time that the short measurement gets before the long outage gets any.
 const SHORT_TIME: Duration = Duration::from_secs(180);
-/// The factor by which the short measurement's time exceeds its estimated minimum, because some
-/// outages turn out to be unusable.
-const SHORT_MARGIN: f64 = 1.2;
 
 /// The measurements that will run.
 pub(super) struct Division {
@@ -44,21 +41,27 @@ pub(super) struct Room {
 pub(super) type Planned = (Incident, std::result::Result<LongWork, String>);
 
 /// Returns the notes on the incidents that are `missing`, each with its reason. If `is_all` of them
-/// are, one note gives the first reason.
-pub(super) fn left_out(missing: &[(Incident, String)], is_all: bool) -> Vec<String> {
+/// are, one note gives the first reason. Fails if `job` requires one of them, or if it needs some
+/// incident: as its only measurement, or to apply the user's timeouts.
+pub(super) fn left_out(
+    job: &Job,
+    missing: &[(Incident, String)],
+    is_all: bool,
+) -> Result<Vec<String>> {
+    let needs_any = job.only.is_some() || job.choices.timeout_key().is_some();
+    let required = missing.iter().find(|(incident, _)| job.requires(*incident));
+    if let Some((incident, reason)) = required.or(missing.first().filter(|_| is_all && needs_any)) {
+        let what = if required.is_some() { incident.noun() } else { "long outage" };
+        return Err(SurveyError::Unfit(format!("the {what} cannot be measured: {reason}")));
+    }
     let note = |(incident, reason): &(Incident, String)| {
         let what = if is_all { "long outage" } else { incident.noun() };
         format!("The {what} was left out: {reason}.")
     };
-    missing.iter().take(if is_all { 1 } else { missing.len() }).map(note).collect()
+    Ok(missing.iter().take(if is_all { 1 } else { missing.len() }).map(note).collect())
 }
 
-pub(super) fn refusal(what: &str, reason: &str) -> SurveyError {
-    SurveyError::Unfit(format!("the {what} cannot be measured: {reason}"))
-}
-
-/// Returns the incidents that fit into `total` once `spent` is used, and notes on the others. Fails
-/// if the job requires one of those, or if nothing is left to measure.
+/// Returns the incidents that fit into `total` once `spent` is used, and notes on the others.
 fn fitting(
     job: &Job,
     mut planned: Vec<Planned>,
@@ -82,25 +85,12 @@ fn fitting(
         });
         match checked {
             Ok(work) => works.push(work),
-            Err(reason) if job.requires(incident) => return Err(refusal(incident.noun(), &reason)),
             Err(reason) => missing.push((incident, reason)),
         }
     }
-    match missing.first() {
-        Some((_, reason)) if works.is_empty() && job.only.is_some() => {
-            Err(refusal("long outage", reason))
-        }
-        _ => {
-            notes.retain(|_| !works.is_empty());
-            notes.extend(left_out(&missing, works.is_empty()));
-            Ok((works, notes))
-        }
-    }
-}
-
-/// Returns the seconds that the short measurement gets before the long outage gets any.
-fn time_needed_s(short: &Schedule) -> f64 {
-    SHORT_TIME.as_secs_f64().max(SHORT_MARGIN * short.least().seconds)
+    notes.retain(|_| !works.is_empty());
+    notes.extend(left_out(job, &missing, works.is_empty())?);
+    Ok((works, notes))
 }
 
 impl Division {
@@ -123,45 +113,41 @@ impl Division {
             return Ok(Division { plan, short: None, long, allowed, notes });
         }
 
-        let schedule = |budget| Schedule::new(request, &job.choices, syncs, budget, room);
-        let mut short = match job.has_budget {
-            true => schedule(request.budget)?,
-            false => schedule(SHORT_TIME).or_else(|_| schedule(request.budget))?,
+        // The default controllers take no time from the incidents beyond `SHORT_TIME`.
+        let curve_s = match job.only {
+            Some(_) => total.seconds,
+            None => (total.seconds - long_s).max(SHORT_TIME.min(request.budget).as_secs_f64()),
         };
-        let needed_s = time_needed_s(&short);
-        let mut spent = Cost { seconds: needed_s, bytes: short.bytes_in(needed_s) };
-        // The budget that the long outage asks for may also admit fsync to the short measurement,
-        // which then needs more time.
-        if needed_s + long_s > total.seconds
-            && let Ok(larger) = schedule(Duration::from_secs_f64((needed_s + long_s).ceil()))
-        {
-            spent.seconds = needed_s.max(time_needed_s(&larger));
-        }
+        let mut short = Schedule::new(request, &job.choices, syncs, curve_s, room)?;
+        let needed_s = SHORT_TIME.as_secs_f64().max(MARGIN * short.least().seconds);
+        let spent = Cost { seconds: needed_s, bytes: short.bytes_in(needed_s) };
         let (long, left_out) = match job.only {
             Some(_) => (Vec::new(), Vec::new()),
             None => fitting(job, long, spent, total, room.free_bytes)?,
         };
-        let notes = [short.notes.clone(), left_out].concat();
+        let notes = short.note.iter().cloned().chain(left_out).collect();
         let reserved_s = long.iter().map(LongWork::reserved_s).sum();
         let spare = total.less(Cost { seconds: reserved_s, ..LongWork::total(&long) });
         let seconds = if job.has_budget { spare.seconds.max(needed_s) } else { needed_s };
-        short.limit_to(Cost { seconds: seconds.min(total.seconds), ..spare });
+        short.total = Cost { seconds: seconds.min(total.seconds), ..spare };
+        let allowed = if long.is_empty() { short.total } else { allowed };
         Ok(Division { plan: short.plan.clone(), short: Some(short), long, allowed, notes })
     }
 
     /// Tells the user what is measured, how long that takes and how much it writes.
     pub(super) fn announcement(&self, budget: Duration) -> String {
-        let modes = self.short.iter().flat_map(|short| &short.modes);
-        let mut parts: Vec<&str> = modes.map(|mode| mode_label(mode.mode.name())).collect();
+        let of_short = self.short.as_ref().map(|short| {
+            let controllers = counted(short.outages.len().max(1), "controller");
+            format!("short outages with {} and {controllers}", mode_label(short.mode.name()))
+        });
+        let mut parts: Vec<&str> = of_short.iter().map(String::as_str).collect();
         let nouns = self.long.iter().map(|work| format!("a {}", work.incident().noun()));
         let incidents = listed(&nouns.collect::<Vec<_>>());
         parts.extend((!self.long.is_empty()).then_some(incidents.as_str()));
-        let short_bytes = self.short.as_ref().map(|short| short.bytes_in(short.allowed.seconds));
+        let short_bytes = self.short.as_ref().map(|short| short.bytes_in(short.total.seconds));
         let long_bytes = LongWork::total(&self.long).bytes;
-        let time = match (&self.short, &self.long[..]) {
-            (Some(short), []) => Duration::from_secs(short.budget.as_secs_f64().ceil() as u64),
-            _ => budget,
-        };
+        let short_s = self.allowed.seconds.ceil() as u64;
+        let time = if self.long.is_empty() { Duration::from_secs(short_s) } else { budget };
         format!(
             "This measures {}. It takes up to {} and writes about {} GB.",
             parts.join(", then "),

@@ -3,16 +3,14 @@
 
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::schedule::OVERRUN_MAX;
-use super::{Job, lowering};
+use super::schedule::replica_factor;
+use super::{Job, Runner, division, lowering};
 use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
 use crate::config::workload::Workload;
 use crate::harness::runner::reason::with_sources;
-use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
 use crate::studies::isr_cost::long_outage::findings::{self, Event, Unusable};
 use crate::studies::isr_cost::long_outage::incident::Incident;
@@ -25,9 +23,9 @@ use crate::studies::shared::cost::{self, Cost};
 use crate::studies::shared::disk_probes::{Drive, Sample};
 use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::need::RECORDS_PER_S_MIN;
-use crate::studies::shared::plan::{Host, Plan, REPLICAS, Sizes};
+use crate::studies::shared::plan::{Host, Plan, Sizes};
 use crate::studies::shared::questions::mode_label;
-use crate::studies::shared::request::{Request, SurveyError, progress};
+use crate::studies::shared::request::{Request, SurveyError};
 use crate::studies::shared::sizing;
 use crate::studies::shared::start::ASSUMED_BYTES_PER_S;
 use crate::studies::shared::summary::number;
@@ -66,7 +64,7 @@ pub(super) struct LongWork {
 }
 
 /// The outcome of an incident: its findings and results, or the reason why it has none.
-pub(super) type Measured = std::result::Result<(LongOutage, Vec<RunResult>), String>;
+type Measured = std::result::Result<(LongOutage, Vec<RunResult>), String>;
 
 impl LongWork {
     /// Plans `incident`, or says why it cannot run on `machine` with these flags.
@@ -80,7 +78,7 @@ impl LongWork {
         let plan = LongPlan::new(incident, &job.choices, job.long, threads(machine, &host))?;
         let described = |error: SurveyError| with_sources(&error);
         let devices = machine.devices().map_err(described)?.len() as u32;
-        let replicas = plan.replication_factor;
+        let replicas = plan.cluster.replication_factor;
         let disk_fraction = f64::from(replicas.div_ceil(devices.max(1))) / f64::from(replicas);
         let directories = request.directories[1..].to_vec();
         let work = LongWork::estimated(plan, directories, disk_fraction).map_err(described)?;
@@ -92,8 +90,7 @@ impl LongWork {
             buffered.matrix.durabilities = vec![DurabilityMode::Fsync];
         }
         machine.check(&buffered).map_err(described)?;
-        let scale = f64::from(replicas) / f64::from(REPLICAS);
-        let needed_bytes = scale * cost::memory_bytes(&workload) as f64;
+        let needed_bytes = replica_factor(&workload) * cost::memory_bytes(&workload) as f64;
         if needed_bytes > host.memory_bytes as f64 {
             return Err(format!(
                 "it needs {} GB of memory, but the brokers have {} GB",
@@ -110,7 +107,7 @@ impl LongWork {
         directories: Vec<PathBuf>,
         disk_fraction: f64,
     ) -> Result<LongWork> {
-        let (replicas, partitions) = (f64::from(plan.replication_factor), plan.load.partitions);
+        let logs = f64::from(plan.cluster.replication_factor * plan.load.partitions);
         let (load_s, is_kafka) =
             (plan.until_return().as_secs_f64(), plan.load.system == System::Kafka);
         let mut work = LongWork {
@@ -122,7 +119,7 @@ impl LongWork {
             allocated_bytes: 0.0,
         };
         let workload = work.workload(Gate::With, OBSERVING_S)?;
-        let scale = replicas / f64::from(REPLICAS);
+        let scale = replica_factor(&workload);
         let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
         work.bytes_per_s = scale * load.bytes / cost::load_s(&workload);
         let overhead_s = if is_kafka { KAFKA_OVERHEAD_S } else { OVERHEAD_S };
@@ -131,7 +128,6 @@ impl LongWork {
             bytes: load_s * work.bytes_per_s + scale * cost::fixed_bytes(&workload),
         };
         if !is_kafka {
-            let logs = replicas * f64::from(partitions);
             work.allocated_bytes = logs * SEGMENTS_AHEAD * workload.cluster.segment_bytes as f64;
         }
         Ok(work)
@@ -226,7 +222,7 @@ impl LongWork {
         let space_bytes = self.space_bytes(self.after_return_s(CATCH_UP_LEAST));
         if space_bytes > free_bytes as f64 {
             // Each log allocates its segments ahead, whatever the rate.
-            let least_bytes = f64::from(self.plan.replication_factor * load.partitions)
+            let least_bytes = f64::from(self.plan.cluster.replication_factor * load.partitions)
                 * SEGMENTS_AHEAD
                 * SEGMENT_BYTES_MIN as f64;
             let advice = match 2.0 * self.disk_fraction * least_bytes > free_bytes as f64 {
@@ -308,25 +304,29 @@ fn threads(machine: &dyn Machine, host: &Host) -> Threads {
     Threads { shards: plan.shards, producers: plan.driver_threads, are_pinned: plan.pin }
 }
 
-/// Runs the incidents within what is left of the budget and the write cap.
-pub(super) struct LongRunner<'a> {
-    pub(super) machine: &'a dyn Machine,
-    pub(super) interrupt: &'a AtomicBool,
-    pub(super) say: &'a dyn Fn(&str),
-    /// The time after the start at which measuring ends, and the bytes that may still be written.
-    pub(super) allowed: Cost,
-    /// The finished runs. A deletion can stall the disk, so their logs stay until space is short.
-    pub(super) sessions: Vec<Box<dyn Repeats>>,
-}
+impl Runner<'_> {
+    /// Measures the incidents of `works` within what is left of the budget and the write cap.
+    pub(super) fn measure_incidents(&mut self, job: &Job, mut works: Vec<LongWork>) -> Result<()> {
+        let mut missing = Vec::new();
+        for index in 0..works.len() {
+            match self.measure_first(&mut works[index..])? {
+                Ok((found, results)) => {
+                    self.incidents.push(found);
+                    self.results.extend(results);
+                }
+                Err(reason) => missing.push((works[index].incident(), reason)),
+            }
+        }
+        // The note on an interruption says why incidents are missing.
+        if !self.is_interrupted() {
+            self.notes.extend(division::left_out(job, &missing, self.incidents.is_empty())?);
+        }
+        Ok(())
+    }
 
-impl LongRunner<'_> {
     /// Measures the first of `works`, and leaves room for the others. If the cluster does not sustain
-    /// a load that the user left open, lowers that of all `works` and adds a sentence to `notes`.
-    pub(super) fn measure(
-        &mut self,
-        works: &mut [LongWork],
-        notes: &mut Vec<String>,
-    ) -> Result<Measured> {
+    /// a load that the user left open, lowers that of all `works` and adds a note.
+    fn measure_first(&mut self, works: &mut [LongWork]) -> Result<Measured> {
         loop {
             let work = &works[0];
             let (unusable, result) = match self.attempt(work, LongWork::total(&works[1..]))? {
@@ -348,7 +348,7 @@ impl LongRunner<'_> {
             let mut heavier: Vec<&mut LongWork> = works.iter_mut().filter(is_heavier).collect();
             let note = lowering::replace(&mut heavier, load, &reason)?;
             (self.say)(&note);
-            notes.push(note);
+            self.notes.push(note);
         }
     }
 
@@ -370,7 +370,7 @@ impl LongRunner<'_> {
             let own = work.least_run();
             let least = if gate == Gate::With { work.least() } else { own }.plus(later);
             // Each run gets its least, and the same multiple of it as the others if more is left.
-            let left = self.left();
+            let left = self.left(self.allowed);
             let share = Cost {
                 seconds: own.seconds * (left.seconds / least.seconds).max(1.0),
                 bytes: own.bytes * (left.bytes / least.bytes).max(1.0),
@@ -382,9 +382,10 @@ impl LongRunner<'_> {
                 after_return_s = after_return_s.min(work.after_return_s(1.0));
             }
             let Some(result) = self.run(work, gate, after_return_s)? else {
-                return Ok(ControlFlow::Break(Err(self.why_stopped().to_owned())));
+                let reason = "--budget, --max-write or the free space ran out";
+                return Ok(ControlFlow::Break(Err(reason.to_owned())));
             };
-            let can_repeat = !is_repeated && least.less(later).fits(self.left());
+            let can_repeat = !is_repeated && least.less(later).fits(self.left(self.allowed));
             match Event::usable(plan, &result) {
                 Ok(_) => results.push(result),
                 Err(Unusable::MachinePaused) if can_repeat => is_repeated = true,
@@ -401,7 +402,7 @@ impl LongRunner<'_> {
     /// Runs one variant. Returns `None` if it was interrupted, or had no time or space.
     fn run(&mut self, work: &LongWork, gate: Gate, wanted_s: f64) -> Result<Option<RunResult>> {
         let machine = self.machine;
-        if self.interrupt.load(Ordering::Relaxed) {
+        if self.is_interrupted() {
             return Ok(None);
         }
         if work.seconds_within_space(machine.free_bytes()) < wanted_s {
@@ -409,41 +410,21 @@ impl LongRunner<'_> {
             machine.cool_down(DELETION_COOL_DOWN, self.interrupt);
         }
         let within_space_s = work.seconds_within_space(machine.free_bytes());
-        let after_return_s = wanted_s.min(within_space_s).min(work.seconds_within(self.left()));
-        if after_return_s < OBSERVING_S || self.interrupt.load(Ordering::Relaxed) {
+        let within_budget_s = work.seconds_within(self.left(self.allowed));
+        let after_return_s = wanted_s.min(within_space_s).min(within_budget_s);
+        if after_return_s < OBSERVING_S || self.is_interrupted() {
             return Ok(None);
         }
-        let left = Duration::from_secs_f64(self.left().seconds.max(0.0));
-        (self.say)(&progress(left, &format!("{} {}", work.incident().noun(), gate.label())));
-        let workload = work.workload(gate, after_return_s)?;
-        let mut session = machine.open(workload, work.plan.method(self.allowed.bytes))?;
-        let time = Duration::from_secs_f64(OVERRUN_MAX * self.allowed.seconds);
-        let mut repeat = |stop: &AtomicBool| Ok(session.repeat(stop, self.say).map(|()| true)?);
-        let ran =
-            machine.within(time.saturating_sub(machine.elapsed()), self.interrupt, &mut repeat);
-        if let Some(how) = session.death() {
-            return Err(SurveyError::Node(how.to_owned()));
-        }
-        let result = ran?.and_then(|_| session.result());
+        self.announce(&format!("{} {}", work.incident().noun(), gate.label()));
+        let method = work.plan.method(self.left(self.allowed).bytes);
+        let mut session = machine.open(work.workload(gate, after_return_s)?, method)?;
+        let has_run = self.repeat(session.as_mut(), self.allowed)?;
+        let result = if has_run { session.result() } else { None };
         let repeats = session.cells().into_iter().flat_map(|(_, repeats)| repeats);
         let load_s: f64 = repeats.map(|repeat| repeat.measured_s).sum();
         let after_return_s = load_s - work.plan.until_return().as_secs_f64();
-        self.allowed.bytes -= work.until_return.bytes + after_return_s * work.bytes_per_s;
+        self.written_bytes += work.until_return.bytes + after_return_s * work.bytes_per_s;
         self.sessions.push(session);
         Ok(result)
-    }
-
-    fn left(&self) -> Cost {
-        Cost {
-            seconds: self.allowed.seconds - self.machine.elapsed().as_secs_f64(),
-            ..self.allowed
-        }
-    }
-
-    fn why_stopped(&self) -> &'static str {
-        match self.interrupt.load(Ordering::Relaxed) {
-            true => "it was interrupted",
-            false => "--budget, --max-write or the free space ran out",
-        }
     }
 }

@@ -12,14 +12,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use self::division::{Division, Room};
-use self::long_outage::{LongRunner, LongWork};
+use self::long_outage::LongWork;
 use self::schedule::Work;
-use self::short_outages::ShortRunner;
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{revision, time};
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::topology::Topology;
+use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::measure::warning::Severity;
 use crate::studies::isr_cost::long_outage::incident::Incident;
@@ -27,14 +27,18 @@ use crate::studies::isr_cost::long_outage::plan::LongChoices;
 use crate::studies::isr_cost::long_outage::stored::LongOutage;
 use crate::studies::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
 use crate::studies::isr_cost::stored::{IsrCost, Record, VERSION};
-use crate::studies::isr_cost::{cautions, findings};
+use crate::studies::isr_cost::{cautions, short_findings};
 use crate::studies::shared::cost::Cost;
 use crate::studies::shared::disks::{self, LocalDisks};
 use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::preview;
 use crate::studies::shared::probes::{ALL_REPLICAS, Probes};
 use crate::studies::shared::real::RealMachine;
-use crate::studies::shared::request::{Request, SurveyError, write_cap};
+use crate::studies::shared::request::{Request, SurveyError, progress, write_cap};
+
+/// The multiple of its time up to which a measurement may run on before it is cut short. The value is
+/// a convention.
+const OVERRUN_MAX: f64 = 1.1;
 
 /// One of the two measurements of `isr-cost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -97,7 +101,7 @@ pub(crate) fn preview(request: &Request, job: &Job) -> Result<String> {
 /// Says which disk each node gets, and warns if a broker would be pinned far from its disk.
 fn planned_disks(request: &Request, division: &Division) -> Vec<String> {
     let long = division.long.first().and_then(LongWork::example);
-    let short = division.short.iter().flat_map(|short| &short.modes).flat_map(|mode| mode.works());
+    let short = division.short.iter().flat_map(|short| short.works());
     let Some(workload) = long.iter().chain(short.map(|work| &work.workload)).next() else {
         return Vec::new();
     };
@@ -115,10 +119,8 @@ fn checked_division(request: &Request, job: &Job) -> Result<Division> {
     let room = Room { cap_bytes, free_bytes: machine.free_bytes_without_leftovers() };
     let division = divide(request, job, SyncTimes::default(), room, machine)?;
     // Skip the direct modes, because only a trial write can check `O_DIRECT`.
-    let modes = division.short.iter().flat_map(|short| &short.modes);
-    for work in modes.filter(|mode| !mode.mode.is_direct()).flat_map(|mode| mode.works()) {
-        machine.check(&work.workload)?;
-    }
+    let buffered = division.short.iter().filter(|short| !short.mode.is_direct());
+    buffered.flat_map(|short| short.works()).try_for_each(|work| machine.check(&work.workload))?;
     Ok(division)
 }
 
@@ -168,7 +170,7 @@ fn run_on(
     interrupt: &AtomicBool,
     say: &dyn Fn(&str),
 ) -> Result<IsrCostRun> {
-    let direct = job.choices.modes.iter().find(|mode| mode.is_direct());
+    let direct = job.choices.mode.filter(|mode| mode.is_direct());
     if let Some((mode, why)) = direct.zip(machine.no_direct()) {
         return Err(SurveyError::NoDirect(mode.name().to_owned(), why.to_owned()));
     }
@@ -181,21 +183,29 @@ fn run_on(
     };
     let room = Room { cap_bytes, free_bytes: machine.free_bytes() };
     let division = divide(request, job, syncs, room, machine)?;
-    let modes = division.short.iter().flat_map(|short| &short.modes);
-    modes.flat_map(|mode| mode.works()).try_for_each(|work| machine.check(&work.workload))?;
+    for work in division.short.iter().flat_map(|short| short.works()) {
+        machine.check(&work.workload)?;
+    }
     division.notes.iter().for_each(|note| say(note));
     say(&format!("{} Ctrl-C ends it early.", division.announcement(request.budget)));
     other_work.iter().for_each(|work| say(&work.announcement()));
 
-    let mut found = Found {
+    let mut runner = Runner {
+        machine,
+        interrupt,
+        say,
+        allowed: division.allowed,
         written_bytes: probes.written_bytes,
+        sessions: Vec::new(),
+        incidents: Vec::new(),
+        results: Vec::new(),
         notes: division.notes.clone(),
-        ..Found::default()
     };
-    let measured = found
-        .measure_short(&division, request.budget, machine, interrupt, say)
-        .and_then(|()| found.measure_long(job, &division, machine, interrupt, say));
-    let Found { modes, mut results, incidents, mut notes, .. } = found;
+    let measured = division.short.iter().try_for_each(|short| runner.measure_short(short));
+    let short = division.short.as_ref().filter(|_| !runner.results.is_empty());
+    let mode = short.map(|short| short.mode.name());
+    let measured = measured.and_then(|()| runner.measure_incidents(job, division.long.clone()));
+    let Runner { mut results, incidents, mut notes, .. } = runner;
     for result in &mut results {
         result.revision = revision::Method::IsrCost.current();
         result.environment.record_other_work(&other_work);
@@ -207,8 +217,8 @@ fn run_on(
     let record = Record {
         isr_cost_version: VERSION,
         started_at,
-        findings: findings::of(&division.plan, &modes, &results, syncs.controller),
-        modes,
+        findings: short_findings::of(&division.plan, mode, &results, syncs.controller),
+        modes: mode.into_iter().map(str::to_owned).collect(),
         long_outage: None,
         incidents: Vec::new(),
         plan: division.plan,
@@ -223,81 +233,48 @@ fn run_on(
     Ok(IsrCostRun { answer: IsrCost { record: record.with_incidents(incidents), results }, error })
 }
 
-/// What has been measured so far.
-#[derive(Default)]
-struct Found {
+/// Runs the short outages and the incidents, and collects what they find.
+struct Runner<'a> {
+    machine: &'a dyn Machine,
+    interrupt: &'a AtomicBool,
+    say: &'a dyn Fn(&str),
+    /// The time after the start at which all measuring ends, and the write cap.
+    allowed: Cost,
     written_bytes: f64,
-    /// The modes for which the short measurement has a result.
-    modes: Vec<String>,
+    /// The incidents' runs. A deletion can stall the disk, so their logs stay until space is short.
+    sessions: Vec<Box<dyn Repeats>>,
     incidents: Vec<LongOutage>,
     results: Vec<RunResult>,
     notes: Vec<String>,
 }
 
-impl Found {
-    fn measure_short(
-        &mut self,
-        division: &Division,
-        budget: Duration,
-        machine: &dyn Machine,
-        interrupt: &AtomicBool,
-        say: &dyn Fn(&str),
-    ) -> Result<()> {
-        let Some(schedule) = &division.short else { return Ok(()) };
-        let mut runner = ShortRunner {
-            machine,
-            schedule,
-            budget: if division.long.is_empty() { schedule.budget } else { budget },
-            interrupt,
-            say,
-            free_bytes: machine.free_bytes(),
-            written_bytes: self.written_bytes,
-            modes: Vec::new(),
-            results: Vec::new(),
-            notes: Vec::new(),
-        };
-        let measured = runner.measure_modes();
-        self.written_bytes = runner.written_bytes;
-        (self.modes, self.results) = (runner.modes, runner.results);
-        self.notes.extend(runner.notes);
-        measured
+impl Runner<'_> {
+    /// Returns the time and the writes that remain of `allowed`.
+    fn left(&self, allowed: Cost) -> Cost {
+        let seconds = self.machine.elapsed().as_secs_f64();
+        allowed.less(Cost { seconds, bytes: self.written_bytes })
     }
 
-    fn measure_long(
-        &mut self,
-        job: &Job,
-        division: &Division,
-        machine: &dyn Machine,
-        interrupt: &AtomicBool,
-        say: &dyn Fn(&str),
-    ) -> Result<()> {
-        let allowed = division.allowed.less(Cost { seconds: 0.0, bytes: self.written_bytes });
-        let mut runner = LongRunner { machine, interrupt, say, allowed, sessions: Vec::new() };
-        let mut missing = Vec::new();
-        let mut works = division.long.clone();
-        for index in 0..works.len() {
-            match runner.measure(&mut works[index..], &mut self.notes)? {
-                Ok((found, results)) => {
-                    self.incidents.push(found);
-                    self.results.extend(results);
-                }
-                Err(reason) => missing.push((works[index].incident(), reason)),
-            }
+    fn is_interrupted(&self) -> bool {
+        self.interrupt.load(Ordering::Relaxed)
+    }
+
+    fn announce(&self, what: &str) {
+        let left = Duration::from_secs_f64(self.left(self.allowed).seconds.max(0.0));
+        (self.say)(&progress(left, what));
+    }
+
+    /// Measures one more repeat of `session`. Returns `false` if the user interrupted it, or if it ran
+    /// far beyond the time that is `allowed`.
+    fn repeat(&self, session: &mut dyn Repeats, allowed: Cost) -> Result<bool> {
+        let time = Duration::from_secs_f64(OVERRUN_MAX * allowed.seconds);
+        let time = time.saturating_sub(self.machine.elapsed());
+        let mut repeat = |stop: &AtomicBool| Ok(session.repeat(stop, self.say).map(|()| true)?);
+        let ran = self.machine.within(time, self.interrupt, &mut repeat);
+        match session.death() {
+            Some(how) => Err(SurveyError::Node(how.to_owned())),
+            None => Ok(ran?.is_some()),
         }
-        if self.results.is_empty()
-            && let Some((_, reason)) = missing.first()
-        {
-            return Err(division::refusal("long outage", reason));
-        }
-        // The note on an interruption says why incidents are missing.
-        if interrupt.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        if let Some((incident, reason)) = missing.iter().find(|(one, _)| job.requires(*one)) {
-            return Err(division::refusal(incident.noun(), reason));
-        }
-        self.notes.extend(division::left_out(&missing, self.incidents.is_empty()));
-        Ok(())
     }
 }
 
@@ -307,7 +284,7 @@ fn probe(request: &Request, choices: &Choices, probes: &mut Probes<'_>) -> Resul
         let per_s = probes.syncs(directories)?.into_iter().reduce(f64::min);
         Ok(per_s.and_then(|per_s| Duration::try_from_secs_f64(1.0 / per_s).ok()))
     };
-    let plan = Plan::new(choices, SyncTimes::default()).map_err(SurveyError::Unfit)?;
+    let plan = Plan::new(choices, SyncTimes::default(), &[]).map_err(SurveyError::Unfit)?;
     let cluster =
         Work::new(request, &plan, Kind::Healthy, DurabilityMode::PageCache)?.workload.cluster;
     let hosts = request.options.hosts.as_ref().map(|file| &file.hosts[..]);
@@ -321,8 +298,7 @@ fn probe(request: &Request, choices: &Choices, probes: &mut Probes<'_>) -> Resul
         None => Some(slot.directory(request.directories.len())),
     });
     let controller = directory.map(|index| slowest(&[index])).transpose()?.flatten();
-    let is_synced = choices.modes.is_empty()
-        || choices.modes.iter().any(|mode| *mode != DurabilityMode::PageCache);
+    let is_synced = choices.short_mode() != DurabilityMode::PageCache;
     let replicas = &ALL_REPLICAS[..ALL_REPLICAS.len().min(cluster.brokers)];
     let brokers = if is_synced { slowest(replicas)? } else { None };
     Ok(SyncTimes { brokers, controller })

@@ -9,15 +9,7 @@ use crate::studies::shared::system::System;
 const AMPLE: Room = Room { cap_bytes: 250e9, free_bytes: 1 << 40 };
 
 fn job(only: Option<Measurement>) -> Job {
-    let choices = Choices {
-        modes: Vec::new(),
-        outage: None,
-        replication_factor: 3,
-        min_isr: 2,
-        has_kafka_controller: false,
-        is_null_test: false,
-        settings: Default::default(),
-    };
+    let choices = crate::studies::isr_cost::tests::choices(3, 2, &[]);
     let long = LongChoices {
         outage: Duration::from_secs(20),
         bytes_per_s: 50e6,
@@ -45,7 +37,7 @@ fn divided(job: &Job, budget_s: u64, room: Room) -> Result<Division> {
 /// Returns the short measurement's seconds, and the number of incidents that run.
 fn parts(job: &Job, budget_s: u64) -> (u64, usize) {
     let division = divided(job, budget_s, AMPLE).unwrap();
-    (division.short.unwrap().budget.as_secs(), division.long.len())
+    (division.short.unwrap().total.seconds as u64, division.long.len())
 }
 
 #[test]
@@ -60,7 +52,41 @@ fn the_long_outage_gets_only_the_time_that_the_short_measurement_leaves() {
 
     let mut slow = job(None);
     slow.choices.outage = Some(Duration::from_millis(600));
+    slow.choices.controller_delays = Some([5, 25, 100].map(Duration::from_millis).to_vec());
     assert_eq!(parts(&slow, 300), (300, 0));
+}
+
+#[test]
+fn default_controllers_give_way_to_the_budget_or_the_outage_and_named_ones_are_refused() {
+    let planned = |job: &Job, budget_s| {
+        let short = divided(job, budget_s, AMPLE).ok()?.short?;
+        let delays = short.plan.slower_controllers.iter().map(|slower| slower.delay_ms);
+        Some((delays.collect::<Vec<_>>(), short.note.unwrap_or_default()))
+    };
+    let mut job = job(None);
+    for budget_s in [180, 360] {
+        assert_eq!(planned(&job, budget_s), Some((vec![5, 25, 100], String::new())));
+    }
+    let note = "--budget left no room for commits of 5, 25 and 100 ms more.".to_owned();
+    assert_eq!([planned(&job, 75), planned(&job, 30)], [Some((Vec::new(), note)), None]);
+
+    job.choices.outage = Some(Duration::from_millis(200));
+    let note = "--outage left no room for commits of 100 ms more.".to_owned();
+    assert_eq!(planned(&job, 360), Some((vec![5, 25], note)));
+    job.choices.controller_delays = Some(vec![Duration::from_millis(100)]);
+    assert_eq!(planned(&job, 360), None);
+    job.choices.outage = None;
+    assert_eq!([planned(&job, 360), planned(&job, 75)], [Some((vec![100], String::new())), None]);
+}
+
+#[test]
+fn a_timeout_is_refused_unless_an_incident_applies_it() {
+    let mut job = job(None);
+    assert!(divided(&job, 180, AMPLE).unwrap().long.is_empty());
+    job.choices.settings.insert("replica_lag_time_max".to_owned(), "10s".to_owned());
+    let error = divided(&job, 180, AMPLE).err().unwrap().to_string();
+    assert!(error.starts_with("the long outage cannot be measured"), "{error}");
+    assert_eq!(divided(&job, 360, AMPLE).unwrap().long.len(), 2);
 }
 
 #[test]
