@@ -30,7 +30,8 @@ impl Method {
     /// the settings that it changes in `REVISED`.
     pub const fn current(self) -> Revision {
         let number = match self {
-            Method::Run | Method::IsrCost => 2,
+            Method::Run => 2,
+            Method::IsrCost => 3,
             Method::Survey => 5,
             Method::Verdict | Method::Drive => 6,
         };
@@ -92,6 +93,16 @@ const SIZES: [&str; 9] = [
     "cluster.message_bytes_max",
 ];
 
+/// The settings that the short outages of `isr-cost` derive from their length.
+const TIMEOUTS: [&str; 6] = [
+    "load.duration",
+    "cluster.replica_lag_time_max",
+    "cluster.replica_fetch_wait_max",
+    "cluster.replica_fetch_backoff",
+    "cluster.session_timeout",
+    "cluster.heartbeat_interval",
+];
+
 /// The settings that each revision changed. Any other difference between two runs is the user's.
 const REVISED: &[(Method, u32, Change)] = &[
     (Method::Survey, 5, Change::Derived(&SIZES)),
@@ -112,6 +123,7 @@ const REVISED: &[(Method, u32, Change)] = &[
     (Method::Drive, 6, Change::to("load.threads", "1")),
     (Method::Drive, 6, Change::Value { key: "load.consumers", from: Some("1"), to: None }),
     (Method::Drive, 6, Change::between("load.in_flight_max", "256", "5")),
+    (Method::IsrCost, 3, Change::Derived(&TIMEOUTS)),
 ];
 
 impl Revision {
