@@ -1,12 +1,14 @@
 //! `ackmark isr-cost` on real nodes. Its calculation and its summary have unit tests.
 
-use std::fs;
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+use std::{fs, thread};
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 fn command(folder: &Path, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
@@ -19,16 +21,75 @@ fn ackmark(folder: &Path, arguments: &str) -> (Option<i32>, String, String) {
     (status.code(), String::from_utf8(stdout).unwrap(), String::from_utf8(stderr).unwrap())
 }
 
+/// Returns whether `text` contains `phrase`, wherever its lines are wrapped.
+fn says(text: &str, phrase: &str) -> bool {
+    text.split_whitespace().collect::<Vec<_>>().join(" ").contains(phrase)
+}
+
+fn assert_prints(folder: &Path, arguments: &str, phrases: &[&str]) {
+    let (status, text, errors) = ackmark(folder, arguments);
+    assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
+    for phrase in phrases {
+        assert!(says(&text, phrase), "{arguments} does not print {phrase:?}: {text}");
+    }
+}
+
+/// Returns the entries of `folder`, or none if it is no directory or a running command removed it.
+fn children(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+/// Returns the folder of the one run of `name` below `root`, relative to `root`.
+fn only_run(root: &Path, name: &str) -> PathBuf {
+    let folder = children(root.join("results").join(name)).next().expect(name);
+    folder.strip_prefix(root).unwrap().to_owned()
+}
+
+fn result_of(root: &Path, workload: &str) -> Value {
+    let file = root.join(only_run(root, workload)).join("result.json");
+    serde_json::from_slice(&fs::read(file).unwrap()).unwrap()
+}
+
+/// Returns the topics of which broker 1 now has a log below `data`, if a cell created them.
+fn topics_on_disk(data: PathBuf) -> impl Iterator<Item = String> {
+    let clusters = children(data).flat_map(children);
+    let logs = clusters.flat_map(|cluster| children(cluster.join("broker-1")));
+    let topics =
+        logs.filter_map(|log| Some(log.file_name()?.to_str()?.strip_suffix("-0")?.to_owned()));
+    topics.filter(|topic| topic.starts_with("cell-"))
+}
+
+/// Checks that the reports print a curve that is added to the `answer` of the run in `stored`. A
+/// real curve needs six undisturbed outages of each kind, which only the calibration has time for.
+fn assert_a_stored_curve_is_printed(root: &Path, stored: &Path, mut answer: Value) {
+    let point = |delay_ms: u32| {
+        let commit_ms = f64::from(delay_ms + 1);
+        json!({
+            "delay_ms": delay_ms, "commit_ms": commit_ms, "finding": "cost", "events": 10,
+            "added_ms": 2.0 * commit_ms, "low_ms": 1.5 * commit_ms, "high_ms": 2.5 * commit_ms,
+        })
+    };
+    answer["controller_curves"] = json!([{
+        "situation": "below-min-isr", "client": "acks-all-writes",
+        "commits": 2.0, "commits_low": 1.75, "commits_high": 2.25, "points": [point(0), point(5)],
+    }]);
+    assert_eq!(crate::schemas::complaints_of("isr-cost", &answer), Vec::<String>::new());
+    fs::write(root.join(stored).join("isr-cost.json"), answer.to_string()).unwrap();
+    let report = format!("report {}", stored.display());
+    let sentence = "acks=all writes wait for 2.0 (±0.25) of the controller's commits";
+    assert_prints(root, &report, &[sentence, "2.00 (1.75 to 2.25)", "12.0 (9.0 to 15.0)"]);
+    let chart = ["Added latency against commit time", "acks=all writes: 2.0 commits"];
+    assert_prints(root, &format!("{report} --html -"), &chart);
+}
+
 #[test]
 fn a_run_that_is_interrupted_keeps_its_rounds_and_every_command_accepts_them() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     fs::create_dir(root.join("data")).unwrap();
-    let mut process = command(root, "isr-cost data --json --budget 10m --outage 400ms")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let arguments = "isr-cost data --json --budget 10m --outage 400ms --controller-delay 5ms";
+    let mut process =
+        command(root, arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut said = Vec::new();
     for line in BufReader::new(process.stderr.take().unwrap()).lines().map_while(Result::ok) {
         if line.ends_with("round 3") {
@@ -45,16 +106,17 @@ fn a_run_that_is_interrupted_keeps_its_rounds_and_every_command_accepts_them() {
     let costs = answer["costs"].as_array().unwrap();
     assert_eq!(costs.len(), 3 * 2 * 4);
     assert!(costs.iter().all(|cost| cost["finding"] == "undecided"), "{costs:?}");
+    assert_eq!(answer["plan"]["slower_controllers"][0]["delay_ms"], 5);
+    // Two rounds have four outages of each kind, which are too few for a curve.
+    assert_eq!(answer["controller_curves"], json!([]));
 
-    let only_run = |name: &str| {
-        let folder = fs::read_dir(root.join("results").join(name)).unwrap().next();
-        folder.unwrap().unwrap().path()
-    };
-    let result = fs::read(only_run("isr-cost-outages-page-cache").join("result.json")).unwrap();
-    let result: Value = serde_json::from_slice(&result).unwrap();
-    let cells = result["cells"].as_array().unwrap();
-    assert_eq!(cells.len(), 6);
-    for cell in cells {
+    let results = ["isr-cost-outages-page-cache", "isr-cost-slower-controller-5ms-page-cache"]
+        .map(|workload| result_of(root, workload));
+    let delays = results.each_ref().map(|result| &result["workload"]["matrix"]["commit_delay"]);
+    assert_eq!(delays, [&json!(["0s"]), &json!(["5ms"])]);
+    let cells = results.each_ref().map(|result| result["cells"].as_array().unwrap());
+    assert_eq!(cells.map(Vec::len), [6, 2]);
+    for cell in cells.into_iter().flatten() {
         let windows = cell["steady_state"]["windows"].as_array().unwrap();
         let outages = windows.iter().flat_map(|window| window["outages"].as_array().unwrap());
         let below_min_isr: Vec<&Value> =
@@ -69,8 +131,8 @@ fn a_run_that_is_interrupted_keeps_its_rounds_and_every_command_accepts_them() {
         assert!(below_min_isr.iter().any(expected), "{}: {below_min_isr:?}", cell["name"]);
     }
 
-    let stored = only_run("isr-cost");
-    let stored = stored.strip_prefix(root).unwrap().display();
+    let folder = only_run(root, "isr-cost");
+    let stored = folder.display();
     for (arguments, phrase) in [
         (format!("report {stored}"), "The run was interrupted"),
         (format!("report {stored} --html -"), "Every value"),
@@ -78,10 +140,9 @@ fn a_run_that_is_interrupted_keeps_its_rounds_and_every_command_accepts_them() {
         (format!("gate {stored} --baseline {stored} --allow debug-build"), "gate: "),
         (format!("trend {stored} --allow debug-build --commit abc"), "isr-cost"),
     ] {
-        let (status, text, errors) = ackmark(root, &arguments);
-        assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
-        assert!(text.contains(phrase), "{arguments}: {text}");
+        assert_prints(root, &arguments, &[phrase]);
     }
+    assert_a_stored_curve_is_printed(root, &folder, answer);
 }
 
 #[test]
@@ -89,11 +150,18 @@ fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
     let root = tempfile::tempdir().unwrap();
     let root = root.path();
     fs::create_dir(root.join("data")).unwrap();
-    let flags = "--long-outage 16s --rate 200KB/s --partitions 3 --durability page-cache";
-    let (status, text, errors) = ackmark(
-        root,
-        &format!("isr-cost data --json --only long-outage --incident freeze {flags}"),
-    );
+    let arguments = "isr-cost data --json --only long-outage --incident freeze --long-outage 12s \
+                     --set session_timeout=5s --rate 200KB/s --partitions 3 --durability \
+                     page-cache";
+    let mut topics = BTreeSet::new();
+    let (status, text, errors) = thread::scope(|scope| {
+        let run = scope.spawn(|| ackmark(root, arguments));
+        while !run.is_finished() {
+            topics.extend(topics_on_disk(root.join("data")));
+            thread::sleep(Duration::from_millis(100));
+        }
+        run.join().unwrap()
+    });
     assert_eq!(status, Some(0), "{errors}");
     assert_eq!(fs::read_dir(root.join("data")).unwrap().count(), 0);
     let answer: Value = serde_json::from_str(&text).unwrap();
@@ -115,25 +183,26 @@ fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
         ("acks-all-writes-to-other-partitions", true, false),
     ];
     assert_eq!(found, expected.map(|(client, with, without)| (client.to_owned(), with, without)));
+    // The two idle topics have min ISR 1. The `acks=all` clients that waited even without the gate
+    // therefore used the load's topic.
+    assert_eq!(Vec::from_iter(topics), ["cell-0-0", "cell-0-0-other", "cell-0-0-separate"]);
+    assert_eq!([&long["session_timeout_ms"], &long["lag_limit_ms"]], [5_000, 30_000]);
     assert!(
         long["catch_up_ms"].is_f64() && long["controller_wait_ms"]["longest"].is_f64(),
         "{long}"
     );
 
-    let stored =
-        fs::read_dir(root.join("results/isr-cost")).unwrap().next().unwrap().unwrap().path();
-    let stored = stored.strip_prefix(root).unwrap().display();
+    let stored = only_run(root, "isr-cost");
+    let stored = stored.display();
     let gate = "--allow debug-build --fail-on-inconclusive";
     for (arguments, phrase) in [
-        (format!("report {stored}"), "When two followers freeze for 16 s at 0.2 MB/s"),
+        (format!("report {stored}"), "When two followers freeze for 12 s at 0.2 MB/s"),
         (format!("report {stored} --html -"), "ISR shrinks"),
         (format!("compare {stored} {stored}"), "catching up"),
         (format!("gate {stored} --baseline {stored} --details {gate}"), "copying rate"),
         (format!("trend {stored} --allow debug-build --commit abc"), "isr-cost"),
     ] {
-        let (status, text, errors) = ackmark(root, &arguments);
-        assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
-        assert!(text.contains(phrase), "{arguments}: {text}");
+        assert_prints(root, &arguments, &[phrase]);
     }
 }
 
@@ -141,7 +210,7 @@ fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
 fn a_restart_with_two_replicas_holds_readers_only_with_the_gate() {
     let root = tempfile::tempdir().unwrap();
     let flags = "--incident restart,slow-disk --replication-factor 2 --long-outage 12s --rate 200KB/s \
-                 --partitions 4 --durability page-cache";
+                 --partitions 4 --durability page-cache --set replica_lag_time_max=25s";
     let (status, text, errors) =
         ackmark(root.path(), &format!("isr-cost . --json --only long-outage {flags}"));
     assert_eq!(status, Some(0), "{errors}");
@@ -162,7 +231,17 @@ fn a_restart_with_two_replicas_holds_readers_only_with_the_gate() {
     assert_eq!([writes, reads], [[false, false], [true, false]], "{restart}");
     let other_partitions = ["with_ms", "without_ms"].map(|key| waits(4, key));
     assert_eq!(other_partitions, [true, false], "{restart}");
+    assert_eq!([2, 3].map(|client| waits(client, "with_ms")), [true, true], "{restart}");
     assert!(restart["gate_costs"][1]["controller_ms"].as_f64() > Some(0.0), "{restart}");
+
+    for (incident, name) in [(restart, "restart"), (slow_disk, "slow-disk")] {
+        let reads = &incident["gate_costs"][3];
+        assert_eq!(reads["client"], "acks-all-reads", "{incident}");
+        assert!(reads["with_ms"].as_f64() > Some(0.0), "{incident}");
+        assert_eq!([&incident["session_timeout_ms"], &incident["lag_limit_ms"]], [9_000, 25_000]);
+        let result = result_of(root.path(), &format!("isr-cost-long-outage-{name}"));
+        assert_eq!(result["workload"]["cluster"]["replica_lag_time_max"], "25s");
+    }
 
     // The outage is shorter than the lag limit, so the slow broker stays in the ISRs.
     assert_eq!(
@@ -181,7 +260,10 @@ fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
         ("--outage 5s", 2, "--budget 6m: must be at least "),
         ("--set min_isr=1", 2, "use --min-isr"),
         ("--set commit_delay=soon", 2, "commit_delay"),
-        ("--set replica_lag_time_max=30s", 2, "must be 20ms to 2s"),
+        ("--set replica_lag_time_max=30s --only short-outages", 2, "needs the long outage"),
+        ("--set replica_lag_time_max=500ms", 2, "must exceed replica_fetch_wait_max"),
+        ("--controller-delay 100ms --outage 200ms", 2, "--outage 200ms: must be at least 220ms"),
+        ("--durability page-cache,fsync", 2, "--durability: must be one mode"),
         ("--max-write 1MB", 2, "--max-write"),
         (". . . .", 2, "at most 4 are used"),
         ("absent", 2, "absent"),
@@ -201,21 +283,22 @@ fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
         (
             "--dry-run --rate 1MB/s",
             0,
-            "This measures page cache, then fsync, then a freeze and a restart.",
+            "short outages with page cache and 4 controllers, then a freeze and a restart.",
         ),
         ("--dry-run --rate 1MB/s --durability O_DIRECT", 0, "20s, two followers freeze"),
-        ("--dry-run --only short-outages", 0, "then fsync. It takes up to 3m"),
+        ("--dry-run --only short-outages", 0, "and 4 controllers. It takes up to 3m"),
         ("--dry-run --only short-outages --rate 1MB/s", 0, "--rate has no effect"),
         ("--dry-run --budget 3m", 0, "The long outage was left out: "),
-        ("--dry-run --kafka-controller", 0, "This measures page cache"),
-        ("--dry-run --budget 90s", 0, "--budget left no room for fsync."),
+        ("--dry-run --kafka-controller", 0, "This measures short outages with page cache"),
+        ("--dry-run --budget 75s", 0, "--budget left no room for commits of 5, 25 and 100 ms"),
+        ("--dry-run --controller-delay 20ms", 0, "With commits that take 20 ms longer"),
         ("--dry-run --min-isr 1", 0, "With min ISR 1, the leader alone"),
     ] {
         let out = tempfile::tempdir().unwrap();
         let arguments = format!("isr-cost . {flags} --out {}", out.path().display());
         let (code, text, errors) = ackmark(root.path(), &arguments);
         assert_eq!(code, Some(status), "{flags}: {text}{errors}");
-        assert!((text + &errors).contains(phrase), "{flags}: {errors}");
+        assert!(says(&format!("{text} {errors}"), phrase), "{flags}: {text}{errors}");
         assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0, "{flags}");
     }
 }
@@ -236,15 +319,13 @@ fn followers_that_cannot_keep_up_through_their_socket_buffers_are_an_answer() {
     // The window of 4,915 bytes is an upper bound on any machine.
     assert!(long["copy_bytes_per_s"].as_f64().unwrap() <= 245_750.0, "{long}");
 
-    let stored = fs::read_dir(root.join("results/isr-cost")).unwrap().next().unwrap().unwrap();
-    let stored = format!("results/isr-cost/{}", stored.file_name().display());
+    let stored = only_run(root, "isr-cost");
+    let stored = stored.display();
     for (arguments, phrase) in [
         (format!("report {stored}"), "The followers never catch up at this load"),
         (format!("report {stored} --html -"), "--socket-buffer 64KiB"),
         (format!("trend {stored} --allow debug-build --commit abc"), "isr-cost"),
     ] {
-        let (status, text, errors) = ackmark(root, &arguments);
-        assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
-        assert!(text.contains(phrase), "{arguments}: {text}");
+        assert_prints(root, &arguments, &[phrase]);
     }
 }
