@@ -22,8 +22,11 @@ Json = Any
 Key = tuple[str, str, str]
 Costs = dict[Key, Json]
 
-# The time that the page cache gets of the default budget.
+# This suffices for the machine's own controller, which is all that most trials need.
 BUDGET = "90s"
+OWN_CONTROLLER = "--controller-delay=0ms"
+# The time that the short outages get of the default budget, for all default controllers.
+CURVE_BUDGET = "3m"
 # The pauses cost a seventh of the events, which the default budget would make up for.
 PAUSED_BUDGET = "2m"
 DELAYS_MS = (5, 25)
@@ -86,20 +89,41 @@ def costs(answer: Json) -> Costs:
     return {(cost["situation"], cost["rule"], cost["client"]): cost for cost in values}
 
 
+def is_near(value_ms: float, truth_ms: float) -> bool:
+    return abs(value_ms - truth_ms) <= max(1.0, 0.2 * truth_ms)
+
+
 def rises(condition: str, before: Costs, after: Costs, truth_ms: float) -> Iterator[Row]:
     for key in WAITS:
         rise_ms = after[key]["added_ms"] - before[key]["added_ms"]
-        is_met = abs(rise_ms - truth_ms) <= max(1.0, 0.2 * truth_ms)
+        is_met = is_near(rise_ms, truth_ms)
         yield Row(f"{condition}, {key[0]}", f"+{truth_ms:.1f} ms", f"{rise_ms:+.1f} ms", is_met)
+
+
+def predictions(answer: Json, delayed: Costs, delay_ms: float) -> Iterator[Row]:
+    """Compares what the curves of `answer` predict for longer commits with a run that had them."""
+    if not answer["controller_curves"]:
+        raise NotMeasuredError("the controllers have too few events for a curve")
+    before = costs(answer)
+    for curve in answer["controller_curves"]:
+        key = (curve["situation"], "controller-wait", curve["client"])
+        rise_ms = delayed[key]["added_ms"] - before[key]["added_ms"]
+        predicted_ms = curve["commits"] * delay_ms
+        condition = f"the curve at {delay_ms} ms, {key[0]}, `{key[2]}`"
+        is_met = is_near(predicted_ms, rise_ms)
+        yield Row(condition, f"{rise_ms:+.1f} ms", f"{predicted_ms:+.1f} ms", is_met)
 
 
 def delays(runs: Runs) -> Iterator[Row]:
     # A commit includes a sync, and a real disk's sync time drifts from one run to the next.
     with memory_drive() as mount:
-        base = costs(runs.run(controller=mount))
+        base = runs.run(budget=CURVE_BUDGET, controller=mount)
         for delay_ms in DELAYS_MS:
-            delayed = costs(runs.run(f"--set=commit_delay={delay_ms}ms", controller=mount))
-            yield from rises(f"commit_delay of {delay_ms} ms", base, delayed, delay_ms)
+            setting = f"--set=commit_delay={delay_ms}ms"
+            delayed = costs(runs.run(OWN_CONTROLLER, setting, controller=mount))
+            yield from rises(f"commit_delay of {delay_ms} ms", costs(base), delayed, delay_ms)
+            if delay_ms == max(DELAYS_MS):
+                yield from predictions(base, delayed, delay_ms)
 
 
 def slow_disk(runs: Runs) -> Iterator[Row]:
@@ -107,7 +131,7 @@ def slow_disk(runs: Runs) -> Iterator[Row]:
     measured = []
     for behaviour in Behaviour(), Behaviour(flush_s=flush_ms / 1e3):
         with drive(behaviour) as mount:
-            measured.append((fio_sync_ms(mount), costs(runs.run(controller=mount))))
+            measured.append((fio_sync_ms(mount), costs(runs.run(OWN_CONTROLLER, controller=mount))))
     (fast_ms, fast), (slow_ms, slow) = measured
     yield from rises(f"controller's flush of {flush_ms} ms", fast, slow, slow_ms - fast_ms)
 
@@ -127,7 +151,7 @@ def null(runs: Runs) -> Iterator[Row]:
 
 
 def agreement(runs: Runs) -> Iterator[Row]:
-    ordinary = [costs(runs.run()) for _ in range(ORDINARY_RUNS)]
+    ordinary = [costs(runs.run(OWN_CONTROLLER)) for _ in range(ORDINARY_RUNS)]
     overlaps = [
         one[key]["low_ms"] <= other[key]["high_ms"] and other[key]["low_ms"] <= one[key]["high_ms"]
         for one, other in combinations(ordinary, 2)
@@ -164,7 +188,7 @@ def pauses(runs: Runs) -> Iterator[Row]:
             finally:
                 send(pids, signal.SIGCONT)
 
-    answer = runs.run(budget=PAUSED_BUDGET, meanwhile=keep_pausing)
+    answer = runs.run(OWN_CONTROLLER, budget=PAUSED_BUDGET, meanwhile=keep_pausing)
     condition = f"stopped for {1e3 * PAUSE_S:.0f} ms every few seconds"
     left_out = answer["left_out"]["paused_events"]
     yield Row(condition, "events are left out", f"{left_out} events", left_out > 0)

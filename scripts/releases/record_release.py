@@ -71,7 +71,8 @@ SURVEYS = {
     "kafka-verdicts": f"survey . --budget=30s {KAFKA_NEED} --system=kafka --kafka=jars --set=level_window=200ms",
 }
 PRODUCER_FILE = "acks=all\nbatch.size=32768\nlinger.ms=10\ncompression.type=lz4\n"
-ISR_COST = "isr-cost . --budget=80s --durability=page-cache"
+# This budget has room for a slower controller, so that the result has a curve.
+ISR_COST = "isr-cost . --budget=110s --durability=page-cache"
 DRIVE = f"drive --budget=20s {KAFKA_NEED}"
 # Each load has two shares, whose fixtures are NAME-0 and NAME-1.
 SHARED_LOADS = {
