@@ -115,6 +115,11 @@ impl Finding {
 }
 
 impl Need {
+    /// Returns whether the records have keys, unless a setting chooses the partitioner.
+    pub(crate) fn has_keys(&self) -> bool {
+        self.system != System::Existing && !self.setup.producers.ignores_keys
+    }
+
     /// Returns the tighter of the two p99 limits. The end-to-end limit applies to acknowledgements
     /// too, because a record that is acknowledged late also reaches consumers late.
     pub(crate) fn limit_ms(&self) -> Option<f64> {

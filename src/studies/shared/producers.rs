@@ -35,6 +35,8 @@ struct Demand {
     linger_s: f64,
     limit_s: Option<f64>,
     partitions: u32,
+    /// Whether each producer fills a batch for every partition at once, instead of only one.
+    is_keyed: bool,
     brokers: u32,
     /// The round-trip time from the client to the brokers, or 0 if it is unknown. `replica_trip_s`
     /// is that between brokers.
@@ -80,6 +82,7 @@ pub(crate) fn count(record: &Record, need: &Need) -> u32 {
         linger_s: need.linger().as_secs_f64(),
         limit_s: need.limit_ms().map(|ms| ms / 1e3),
         partitions: record.loaded_partitions(),
+        is_keyed: record.settings.get("partitioner").map_or(need.has_keys(), |own| own != "sticky"),
         brokers: record.brokers(),
         client_trip_s,
         replica_trip_s,
@@ -139,7 +142,9 @@ pub(crate) fn describe(workload: &Workload, measured: Option<&Cell>) -> Option<S
 fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     let per_leader = demand.batches_per_s / f64::from(demand.partitions.min(demand.brokers).max(1));
     let commit_s = demand.limit_s.map_or(COMMIT_S_MAX, |limit_s| COMMIT_S_MAX.min(limit_s / 2.0));
-    let filled = demand.batches_per_s * demand.linger_s.max(JAVA_LINGER.as_secs_f64());
+    let open_batches = if demand.is_keyed { f64::from(demand.partitions.max(1)) } else { 1.0 };
+    let filled =
+        demand.batches_per_s * demand.linger_s.max(JAVA_LINGER.as_secs_f64()) / open_batches;
     let for_commits = (per_leader * commit_s).min(filled.max(UNFILLED_PRODUCERS_MAX)).ceil() as u32;
     let buffered = match producers.send_buffer_bytes.unwrap_or(JAVA_SEND_BUFFER_BYTES) {
         0 => f64::MAX,
@@ -183,11 +188,30 @@ mod tests {
                 linger_s: 0.005,
                 limit_s,
                 partitions: 9,
+                is_keyed: false,
                 brokers: 3,
                 client_trip_s,
                 replica_trip_s,
             };
             assert_eq!(enough_for(&Producers::default(), demand), expected, "{demand:?}");
         }
+    }
+
+    #[test]
+    fn keyed_records_get_fewer_producers_since_each_fills_a_batch_for_every_partition() {
+        let count = |megabytes: f64, is_keyed| {
+            let demand = Demand {
+                batches_per_s: megabytes * 1e6 / 15_360.0,
+                linger_s: 0.005,
+                limit_s: Some(0.02),
+                partitions: 24,
+                is_keyed,
+                brokers: 3,
+                client_trip_s: 0.0,
+                replica_trip_s: 0.0,
+            };
+            enough_for(&Producers::default(), demand)
+        };
+        assert_eq!([count(500.0, false), count(500.0, true), count(3e3, true)], [109, 16, 41]);
     }
 }
