@@ -6,6 +6,7 @@ use std::path::Path;
 use crate::config::units::show_size;
 use crate::config::workload::{Cluster, Workload};
 use crate::harness::runner::subject::broker_rings;
+use crate::kafka::types::DurabilityMode::PageCache;
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::budget::{self, VERDICT_S_MIN, WriteCap};
 use crate::studies::shared::cost::{self, Shortage};
@@ -97,11 +98,24 @@ impl Planner<'_> {
     fn parts(&self, mode_s: f64) -> Vec<Part> {
         if self.record.profile().has_control {
             vec![Part::Control, Part::Need]
-        } else if budget::is_interleaved(self.need(), mode_s) {
+        } else if budget::is_interleaved(self.need(), mode_s) && !self.halves_miss_rolls(mode_s) {
             vec![Part::Need, Part::Again]
         } else {
             vec![Part::Need]
         }
+    }
+
+    /// Returns whether the page cache's logs would roll in one run of `mode_s`, but too late for a
+    /// run of half that length. Only a measured roll lets that mode hold a latency limit.
+    fn halves_miss_rolls(&self, mode_s: f64) -> bool {
+        let need = self.need();
+        let has_page_cache = need.durability.iter().any(|mode| mode == PageCache.name());
+        let rolled_bytes =
+            segments::wanted_bytes(self.record) as f64 * f64::from(self.record.partitions());
+        let period_s = rolled_bytes / need.bytes_per_s;
+        // A roll's time is recorded only to the second.
+        let ended_s = period_s + 1.0 + rolled_bytes / self.start.host.disk_bytes_per_s;
+        has_page_cache && need.limit_ms().is_some() && period_s < mode_s && mode_s / 2.0 < ended_s
     }
 
     /// Returns the runs that give each durability mode `mode_s` seconds, or less if the free space

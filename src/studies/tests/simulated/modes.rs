@@ -76,6 +76,17 @@ fn several_modes_run_interleaved_and_each_gets_its_own_verdict() {
 }
 
 #[test]
+fn the_page_cache_keeps_one_run_if_only_that_is_long_enough_for_a_roll() {
+    for (megabytes, is_split) in [(50.0, false), (150.0, true)] {
+        let mut case = of_modes(disk(1e-4), &ALL).with("--budget 5m");
+        case.need.as_mut().unwrap().bytes_per_s = megabytes * 1e6;
+        let answer = case.run().unwrap();
+        assert_eq!(answer.survey.result(Part::Again).is_some(), is_split, "{}", answer.printed);
+        assert_eq!(outcomes(&answer.survey), [Holds; 3], "{}", answer.printed);
+    }
+}
+
+#[test]
 fn the_worse_of_a_modes_two_runs_decides() {
     for part in [Part::Need, Part::Again] {
         let mut survey = of_modes(disk(1e-4), &ALL[1..]).run().unwrap().survey;
