@@ -263,6 +263,10 @@ fn source<'a>(survey: &'a Survey, id: &str, heading: &str) -> Option<&'a RunResu
     match id {
         "verdict" => survey.result(Part::Need),
         "throughput" => named(survey, "survey-peak-synced"),
+        "further_throughput" if heading.starts_with("keyed") => {
+            named(survey, "survey-keyed-synced")
+        }
+        "partitions_ms" => named(survey, "survey-partitions"),
         "rejoin_ms" | "outage" | "outage_details" => named(survey, "survey-gate"),
         _ if heading.starts_with("light") => named(survey, LIGHT),
         _ if heading.starts_with("half") => named(survey, HALF),

@@ -62,10 +62,12 @@ impl StoredSummary {
 fn metric(table_id: &str, heading: &str) -> Metric {
     match (table_id, heading) {
         ("p50_ms", _) | ("latency_ms", "light, p50" | "half, p50") => Metric::P50,
+        ("partitions_ms", "segments, median" | "journal, median") => Metric::P50,
+        ("partitions_ms", "segments, p99" | "journal, p99") => Metric::P99,
         ("p90_ms", _) => Metric::P90,
         ("p99_ms", _) | ("latency_ms", "light, p99" | "half, p99") => Metric::P99,
-        ("throughput", "MB/s") => Metric::Throughput,
-        ("rejoin_ms", "acks=1 visible" | "acks=all accepted") => Metric::RejoinTime,
+        ("throughput", "MB/s") | ("further_throughput", _) => Metric::Throughput,
+        ("rejoin_ms", "acks=1 visible") => Metric::RejoinTime,
         _ => Metric::Other,
     }
 }
