@@ -6,6 +6,8 @@ use saphyr_parser::{Event, Marker, Parser};
 
 use crate::config::units::show_duration;
 
+/// The most bytes by which a batch of one record is larger than its value.
+pub(crate) const BATCH_OVERHEAD_BYTES: u64 = 128;
 const CELLS_MAX: usize = 10_000;
 /// The most measurements in a run, counted as the combinations of the matrix's values times the
 /// repeats.

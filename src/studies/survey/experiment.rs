@@ -57,10 +57,12 @@ pub(crate) struct Held {
 impl Experiment {
     /// Returns the seconds of the write-back after `top` that a longer load would not hide.
     ///
-    /// The disk has nothing to write until the logs have filled their first segments. Without an
-    /// allowance for that idle time, the page cache would seem slower than fsync on a saturated disk.
-    pub(super) fn lasting_write_back_s(&self, top: &Loaded) -> f64 {
-        let first_bytes = self.segment_bytes as f64 * f64::from(self.partitions);
+    /// The disk has nothing to write until the logs, to which the steps have appended `logged_bytes`,
+    /// next roll. Without an allowance for that idle time, the page cache would seem slower than
+    /// fsync on a saturated disk.
+    pub(super) fn lasting_write_back_s(&self, top: &Loaded, logged_bytes: f64) -> f64 {
+        let segments_bytes = self.segment_bytes as f64 * f64::from(self.partitions);
+        let first_bytes = segments_bytes - logged_bytes % segments_bytes;
         let idle = top.sending.mul_f64((first_bytes / top.batch_bytes.max(1) as f64).min(1.0));
         top.write_back.saturating_sub(idle).as_secs_f64()
     }
@@ -121,18 +123,22 @@ mod tests {
             rounds: 0,
             sides: Vec::new(),
         };
-        let counted_s = |sending_s, write_back_s| {
-            experiment.lasting_write_back_s(&Loaded {
+        let counted_s = |sending_s, write_back_s, logged_bytes| {
+            let top = Loaded {
                 batches: 1,
                 batch_bytes: 1_000_000_000,
                 acknowledged_records: 1,
                 p50: None,
                 sending: Duration::from_secs(sending_s),
                 write_back: Duration::from_secs(write_back_s),
-            })
+            };
+            experiment.lasting_write_back_s(&top, logged_bytes)
         };
         // The disk needs 10 s for these bytes, and begins after a quarter of the load.
-        assert_eq!(4.0 + counted_s(4, 7), 10.0);
-        assert_eq!(counted_s(20, 3), 0.0);
+        assert_eq!(4.0 + counted_s(4, 7, 0.0), 10.0);
+        assert_eq!(counted_s(20, 3, 0.0), 0.0);
+        // The steps have left the segments half full, so it begins after an eighth.
+        assert_eq!(counted_s(4, 7, 125e6), 6.5);
+        assert_eq!(counted_s(4, 7, 375e6), 6.5);
     }
 }

@@ -20,7 +20,9 @@ pub(super) const ROUNDS_MIN: usize = 3;
 const ROUNDS_WANTED: usize = 4;
 const ROUNDS_MAX: usize = 100;
 const HOLD_S: Limits = Limits { least: 0.5, ample: 4.0, most: 30.0 };
-const STEP_S: Limits = Limits { least: 0.4, ample: 1.0, most: 10.0 };
+const STEP_S: Limits = Limits { least: 0.4, ample: 1.4, most: 10.0 };
+/// A curve gives up the steps beyond this number before it gives up a round.
+pub(super) const STEPS_ENOUGH: usize = 4;
 /// The shortest step if its bytes are scarce. So heavy a step has many batches even in this time.
 const HEAVY_STEP_S_MIN: f64 = 0.2;
 /// Steps are removed until three rounds fit this fraction of the room, so that an error in the
@@ -143,12 +145,21 @@ impl Lengths {
 /// Chooses the number of rounds, and returns it with the lengths of the first. If three rounds of
 /// all steps do not fit, removes steps from `sides`, and only then plans fewer rounds.
 pub(super) fn plan(sides: &mut [Expected], room: Room) -> Option<(usize, Lengths)> {
-    let at = |rounds: usize, level| {
+    let at = |sides: &[Expected], rounds: usize, level| {
         let lengths = Lengths::fit(sides, room, rounds)?;
         lengths.is_at(sides, level).then_some((rounds, lengths))
     };
-    let longest = (ROUNDS_WANTED..=ROUNDS_MAX).rev().find_map(|rounds| at(rounds, |s| s.most));
-    if let Some(planned) = longest.or_else(|| at(ROUNDS_WANTED, |limits| limits.ample)) {
+    let longest =
+        (ROUNDS_WANTED..=ROUNDS_MAX).rev().find_map(|rounds| at(sides, rounds, |s| s.most));
+    if let Some(planned) = longest.or_else(|| at(sides, ROUNDS_WANTED, |limits| limits.ample)) {
+        return Some(planned);
+    }
+    let mut fewer = sides.to_vec();
+    for side in fewer.iter_mut().filter(|side| side.steps.len() > STEPS_ENOUGH) {
+        side.steps.remove(1);
+    }
+    if let Some(planned) = at(&fewer, ROUNDS_WANTED, |limits| limits.ample) {
+        sides.clone_from_slice(&fewer);
         return Some(planned);
     }
     let safe = Room { left: room.left.times(SAFE_FRACTION), ..room };
@@ -227,6 +238,15 @@ mod tests {
         assert_eq!((rounds, sides[0].steps.len()), (4, 5));
         assert!(sides[0].steps.iter().all(|step| 4.0 * lengths.of_step(step) >= 5.0));
         assert!(lengths.hold_s >= 6.0, "{lengths:?}");
+    }
+
+    #[test]
+    fn long_cool_downs_cost_a_step_instead_of_a_round_or_of_the_five_seconds() {
+        let mut sides = sides(500e6);
+        sides.iter_mut().for_each(|side| side.fixed.seconds = 5.0);
+        let (rounds, lengths) = plan(&mut sides, room(280.0, 230e9)).unwrap();
+        assert_eq!((rounds, sides[0].steps.len()), (4, 4));
+        assert!(lengths.step_s >= 1.5 && lengths.hold_s >= 5.0, "{lengths:?}");
     }
 
     #[test]

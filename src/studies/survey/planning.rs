@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
-use super::lengths::{self, Expected, Lengths, ROUNDS_MIN, Room, Step};
+use super::lengths::{self, Expected, Lengths, ROUNDS_MIN, Room, STEPS_ENOUGH, Step};
 use super::loads;
+use super::rounds::Before;
 use super::runner::Runner;
 use super::setup::{self, Only};
 use crate::harness::runner::session::staircase::Workloads;
@@ -62,8 +63,8 @@ impl Runner<'_> {
         let mut stairs =
             self.machine().staircase(Workloads { steps: None, top: Some(workload) })?;
         let began = self.machine().elapsed();
-        let fixed_bytes = self.expected[index].fixed.bytes;
-        let held = self.hold(&mut *stairs, index, (PILOT, bytes), fixed_bytes, self.interrupt);
+        let before = Before { logged_bytes: 0.0, fixed_bytes: self.expected[index].fixed.bytes };
+        let held = self.hold(&mut *stairs, index, (PILOT, bytes), before, self.interrupt);
         self.machine().delete(stairs.descend())?;
         if let Some(held) = held? {
             let took_s = (self.machine().elapsed() - began).as_secs_f64();
@@ -115,7 +116,9 @@ impl Runner<'_> {
         for (side, expected) in self.experiment.sides.iter_mut().zip(&self.expected) {
             side.loads_bytes_per_s = expected.steps.iter().map(|step| step.bytes_per_s).collect();
         }
-        let count = |sides: &[Expected]| sides.iter().map(|side| side.steps.len()).sum::<usize>();
+        let count = |sides: &[Expected]| {
+            sides.iter().map(|side| side.steps.len().min(STEPS_ENOUGH)).sum::<usize>()
+        };
         if count(&self.expected) < count(&wanted) {
             let text = "--budget or --max-write left no room for some of the loads";
             self.start.record.note(Warning::new(Severity::Omission, text));

@@ -12,11 +12,11 @@ use super::findings::Findings;
 use super::lengths::{Expected, HEADROOM, Lengths, ROUNDS_MIN, STEP_OVERHEAD_S, WARM_UP};
 use super::planning::PROBES_MAX;
 use super::runner::{Runner, milliseconds};
-use super::setup::Only;
+use super::setup::{self, Only};
 use super::{steady, summary};
 use crate::analysis::report::document;
 use crate::harness::runner::reason::with_sources;
-use crate::harness::runner::session::staircase::{Loaded, Stairs, Workloads};
+use crate::harness::runner::session::staircase::{Loaded, Stairs, TopLimits, Workloads};
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::plan::REPLICAS;
@@ -27,6 +27,17 @@ use crate::studies::shared::workloads::mode_named;
 
 /// The multiple of the budget at which a round other than the first is abandoned.
 const OVERRUN_MAX: f64 = 1.1;
+/// The fraction of the remaining bytes that any maximum in a synced mode may write.
+const SPARE_FRACTION: f64 = 0.02;
+
+/// What comes before a maximum on its cluster.
+#[derive(Clone, Copy)]
+pub(super) struct Before {
+    /// The bytes of the steps' batches, without their copies.
+    pub(super) logged_bytes: f64,
+    /// The bytes that starting the cluster writes, if no step has started it.
+    pub(super) fixed_bytes: f64,
+}
 
 pub(crate) fn run_on(
     machine: &dyn Machine,
@@ -160,7 +171,7 @@ impl Runner<'_> {
     ) -> Result<Option<(Option<Held>, f64)>> {
         let label = self.experiment.sides[index].label();
         let mut fixed_bytes = self.expected[index].fixed.bytes;
-        let mut planned_s = lengths.hold_s;
+        let (mut planned_s, mut logged_bytes) = (lengths.hold_s, 0.0);
         for (number, step) in self.expected[index].steps.clone().into_iter().enumerate() {
             let seconds = lengths.of_step(&step);
             let (before, loaded_s) = (self.written_bytes(), seconds + WARM_UP.as_secs_f64());
@@ -170,7 +181,7 @@ impl Runner<'_> {
             let Some(halves) = stairs.step(number, milliseconds(seconds), stop)? else {
                 return Ok(None);
             };
-            self.estimate(index, &halves, loaded_s / seconds, fixed_bytes)?;
+            logged_bytes += self.estimate(index, &halves, loaded_s / seconds, fixed_bytes);
             let written = self.written_bytes() - before - std::mem::take(&mut fixed_bytes);
             self.expected[index].steps[number].written_per_s =
                 (written / loaded_s).max(f64::from(REPLICAS) * step.bytes_per_s);
@@ -189,28 +200,41 @@ impl Runner<'_> {
         if !self.affords(fixed_bytes + bytes * written_per_byte) {
             return Ok(None);
         }
-        let limits = (milliseconds(lengths.hold_s), bytes);
-        let held = self.hold(stairs, index, limits, fixed_bytes, stop)?;
+        let limits =
+            (milliseconds(lengths.hold_s), bytes.max(self.spare_bytes(index) / written_per_byte));
+        let held = self.hold(stairs, index, limits, Before { logged_bytes, fixed_bytes }, stop)?;
         // A maximum that its bytes ended early must not pass for a cheaper start of the cluster.
         Ok(held.map(|held| (Some(held), planned_s + (held.seconds - lengths.hold_s).min(0.0))))
     }
 
-    /// Holds side `index` at its maximum for at most `length` and `bytes` of load. `fixed_bytes` are
-    /// written too, if this starts the cluster.
+    /// Returns the bytes that a maximum of side `index` may write however little was expected, so
+    /// that one slow run does not shorten the next. The page cache has none, because the disk would
+    /// need too long to write them back.
+    fn spare_bytes(&self, index: usize) -> f64 {
+        let mode = mode_named(&self.experiment.sides[index].durability);
+        let has_space = setup::bytes_within_space(&self.start, &self.experiment).is_infinite();
+        let has_spare = has_space && mode.is_some_and(|mode| mode.is_synced());
+        if has_spare { SPARE_FRACTION * self.left().bytes } else { 0.0 }
+    }
+
+    /// Holds side `index` at its maximum for at most `length` and `bytes` of load.
     pub(super) fn hold(
         &mut self,
         stairs: &mut dyn Stairs,
         index: usize,
         (length, bytes): (Duration, f64),
-        fixed_bytes: f64,
+        Before { logged_bytes, fixed_bytes }: Before,
         stop: &AtomicBool,
     ) -> Result<Option<Held>> {
         let before = self.written_bytes();
-        let Some(top) = stairs.top(length, (f64::from(REPLICAS) * bytes) as u64, stop)? else {
-            return Ok(None);
+        let limits = TopLimits {
+            length,
+            record_bytes: (f64::from(REPLICAS) * bytes) as u64,
+            written_bytes: self.start.cap_bytes - before,
         };
-        self.estimate(index, &[top], 1.0, fixed_bytes)?;
-        let write_back_s = self.experiment.lasting_write_back_s(&top);
+        let Some(top) = stairs.top(limits, stop)? else { return Ok(None) };
+        self.estimate(index, &[top], 1.0, fixed_bytes);
+        let write_back_s = self.experiment.lasting_write_back_s(&top, logged_bytes);
         let held = Held {
             bytes: top.acknowledged_records as f64 * f64::from(self.experiment.record_bytes),
             seconds: top.sending.as_secs_f64() + write_back_s,

@@ -8,8 +8,8 @@ use super::lengths::{Expected, Lengths};
 use super::setup::{self, Only};
 use super::workloads::{Builder, File};
 use crate::analysis::results::revision;
+use crate::analysis::results::schema::RunResult;
 use crate::config::units::show_duration;
-use crate::config::workload::Workload;
 use crate::harness::runner::session::staircase::{Loaded, Stairs};
 use crate::studies::shared::cost::{self, Cost, Footprint};
 use crate::studies::shared::machine::{Machine, Result};
@@ -23,7 +23,15 @@ use crate::studies::shared::stored::{Method, Survey};
 const CLUSTER_S: f64 = 0.7;
 /// The settings that a survey derives from its budget and from the disk's speed. They start no new
 /// series in a history.
-const DERIVED: [&str; 4] = ["duration", "write_bytes_max", "segment_bytes", "retention_bytes"];
+const DERIVED: [&str; 7] = [
+    "duration",
+    "duration_max",
+    "steady_round",
+    "write_bytes_max",
+    "segment_bytes",
+    "retention_bytes",
+    "producers",
+];
 
 pub(super) struct Runner<'a> {
     pub(super) request: &'a Request,
@@ -38,6 +46,7 @@ pub(super) struct Runner<'a> {
     /// Each side's expected costs and, once the rounds have begun, its staircase.
     pub(super) expected: Vec<Expected>,
     pub(super) stairs: Vec<Box<dyn Stairs>>,
+    footprints: Vec<Footprint>,
     /// The lengths of the latest round.
     pub(super) lengths: Option<Lengths>,
 }
@@ -50,17 +59,19 @@ impl<'a> Runner<'a> {
         say: &'a dyn Fn(&str),
     ) -> Result<Runner<'a>> {
         let experiment = setup::experiment(request, &mut start)?;
-        let guess = |side| {
+        let (mut expected, mut footprints) = (Vec::new(), Vec::new());
+        for side in &experiment.sides {
             let workload = Builder::new(request, &start, &experiment).maximum(side)?.workload;
+            let footprint = Footprint::of(&workload, &workload.cells()[0]);
             let copies = f64::from(REPLICAS) * start.record.drive.amplification();
-            Ok(Expected {
+            expected.push(Expected {
                 maximum_bytes_per_s: start.host.peak(start.record.plan.shards),
-                written_per_byte: copies * footprint(&workload).writes_per_byte,
+                written_per_byte: copies * footprint.writes_per_byte,
                 fixed: Cost { seconds: CLUSTER_S, bytes: cost::fixed_bytes(&workload) },
                 steps: Vec::new(),
-            })
-        };
-        let expected = experiment.sides.iter().map(guess).collect::<Result<_>>()?;
+            });
+            footprints.push(footprint);
+        }
         let (estimated_bytes, stairs, lengths) = (0.0, Vec::new(), None);
         Ok(Runner {
             request,
@@ -72,6 +83,7 @@ impl<'a> Runner<'a> {
             stored_bytes: 0.0,
             expected,
             stairs,
+            footprints,
             lengths,
         })
     }
@@ -85,20 +97,33 @@ impl<'a> Runner<'a> {
     }
 
     /// Adds the estimated writes of `loads`, which ran `scale` times as long as they were measured.
+    /// Returns the bytes of their batches, without the copies.
     pub(super) fn estimate(
         &mut self,
         side: usize,
         loads: &[Loaded],
         scale: f64,
         fixed_bytes: f64,
-    ) -> Result<()> {
-        let footprint = footprint(&self.builder().maximum(&self.experiment.sides[side])?.workload);
+    ) -> f64 {
+        let footprint = &self.footprints[side];
         let bytes = |load: &Loaded| footprint.bytes(load.batch_bytes as f64, load.batches as f64);
-        let batch_bytes: u64 = loads.iter().map(|load| load.batch_bytes).sum();
-        self.stored_bytes += f64::from(REPLICAS) * scale * batch_bytes as f64;
+        let batch_bytes = scale * loads.iter().map(|load| load.batch_bytes as f64).sum::<f64>();
+        self.stored_bytes += f64::from(REPLICAS) * batch_bytes;
         self.estimated_bytes +=
             fixed_bytes + f64::from(REPLICAS) * scale * loads.iter().map(bytes).sum::<f64>();
-        Ok(())
+        batch_bytes
+    }
+
+    /// Records what histories and comparisons need to know of `result`.
+    pub(super) fn describe(&self, result: &mut RunResult) {
+        let record = &self.start.record;
+        result.environment.record_other_work(&record.drive.other_work);
+        result.revision = revision::Method::Survey.current();
+        let is_named = |key: &str| {
+            let producers = &self.request.options.survey.setup.producers;
+            record.settings.contains_key(key) || (key == "producers" && producers.count.is_some())
+        };
+        DERIVED.iter().filter(|key| !is_named(key)).for_each(|key| result.ignore_setting(key));
     }
 
     pub(super) fn written_bytes(&self) -> f64 {
@@ -143,12 +168,7 @@ impl<'a> Runner<'a> {
         record.written_bytes = Some(self.written_bytes() as u64);
         record.experiment = Some(self.experiment.clone());
         let mut results: Vec<_> = self.stairs.iter_mut().flat_map(|each| each.results()).collect();
-        for result in &mut results {
-            result.environment.record_other_work(&record.drive.other_work);
-            result.revision = revision::Method::Survey.current();
-            let derived = DERIVED.iter().filter(|key| !record.settings.contains_key(**key));
-            derived.for_each(|key| result.ignore_setting(key));
-        }
+        results.iter_mut().for_each(|result| self.describe(result));
         let mut workloads = Vec::new();
         for side in self.experiment.sides.iter().filter(|_| !results.is_empty()) {
             let files = self.files(side)?.into_iter().flatten();
@@ -172,10 +192,6 @@ impl<'a> Runner<'a> {
     pub(super) fn is_interrupted(&self) -> bool {
         self.interrupt.load(Ordering::Relaxed)
     }
-}
-
-fn footprint(workload: &Workload) -> Footprint {
-    Footprint::of(workload, &workload.cells()[0])
 }
 
 /// Rounds `seconds` down to whole milliseconds, but not to zero, which no workload accepts.

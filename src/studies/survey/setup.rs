@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::experiment::{Experiment, Side};
-use super::workloads::{BATCH_OVERHEAD_BYTES, Builder};
+use super::workloads::Builder;
 use crate::config::setup::Setup;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
+use crate::config::workload::limits::BATCH_OVERHEAD_BYTES;
 use crate::config::workload::producers::QUEUES_MAX;
 use crate::config::workload::{PRESET, Preset, Workload};
 use crate::harness::runner::subject::broker_rings;
@@ -32,8 +33,8 @@ const IN_FLIGHT_S_MAX: f64 = 1.0;
 /// The segments that each log fills during one maximum. A log retains one, so retention is under
 /// way from the third.
 const SEGMENTS_PER_MAXIMUM: f64 = 3.0;
-/// The smallest segment, in bytes, unless space is short. With smaller ones, a maximum would mostly
-/// measure the rolls.
+/// The smallest segment, in bytes, unless space is short. With smaller ones, the rolls weigh more on
+/// a maximum, so it is halved only if retention would otherwise not begin.
 const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
 /// The segments that a log can have on the disk: the retained one, the spare ones, and those that are
 /// overdue for deletion.
@@ -220,13 +221,20 @@ fn on_fullest_disk(start: &Start<'_>, bytes: f64) -> f64 {
 /// Returns the segment size at which every log rolls and is trimmed while it takes its part of
 /// `maximum_bytes`, which is the load of the slowest side's maximum.
 pub(super) fn segment_bytes(start: &Start<'_>, experiment: &Experiment, maximum_bytes: f64) -> u64 {
-    let filled = maximum_bytes / f64::from(experiment.partitions) / SEGMENTS_PER_MAXIMUM;
+    let filled = filled_segment_bytes(maximum_bytes / f64::from(experiment.partitions));
     let fitting =
         SPACE_FRACTION * start.host.free_bytes as f64 / occupied_bytes(start, experiment, 1);
     let holds_record =
         (u64::from(experiment.record_bytes) + BATCH_OVERHEAD_BYTES).next_power_of_two();
-    segments::rounded_down(filled.max(SEGMENT_BYTES_MIN as f64).min(fitting) as u64)
+    segments::rounded_down(filled.min(fitting) as u64)
         .clamp(holds_record, u64::from(DEFAULT_SEGMENT_MIB) * MIB)
+}
+
+/// Returns the largest segment for a log that takes `log_bytes` during a maximum.
+fn filled_segment_bytes(log_bytes: f64) -> f64 {
+    let least = SEGMENT_BYTES_MIN as f64;
+    let needs_half = (least..2.0 * least).contains(&log_bytes);
+    if needs_half { least / 2.0 } else { least.max(log_bytes / SEGMENTS_PER_MAXIMUM) }
 }
 
 /// Returns the most bytes that the logs of one staircase take on the fullest disk.
@@ -252,5 +260,16 @@ pub(super) fn bytes_within_space(start: &Start<'_>, experiment: &Experiment) -> 
     match occupied_bytes(start, experiment, experiment.segment_bytes) + retained <= room {
         true => f64::INFINITY,
         false => room / on_fullest_disk(start, 1.0),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_smallest_segment_is_halved_only_if_that_lets_retention_begin() {
+        let mebibytes = |log_mib: f64| filled_segment_bytes(log_mib * MIB as f64) / MIB as f64;
+        assert_eq!([0.0, 3.0, 6.0, 9.0, 24.0].map(mebibytes), [4.0, 4.0, 2.0, 4.0, 8.0]);
     }
 }

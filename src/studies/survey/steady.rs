@@ -6,7 +6,6 @@ use super::findings::Bounded;
 use super::runner::Runner;
 use super::setup;
 use super::workloads::STEADY_NAME;
-use crate::analysis::results::revision;
 use crate::analysis::results::schema::{Interval, RunResult};
 use crate::analysis::results::steady::BurstReason;
 use crate::harness::runner::session::Method;
@@ -80,8 +79,7 @@ pub(super) fn run(runner: &mut Runner<'_>) -> Result<Option<(RunResult, String)>
     let repeated = session.repeat(runner.interrupt, runner.say);
     let mut result = session.result();
     if let Some(result) = &mut result {
-        result.environment.record_other_work(&runner.start.record.drive.other_work);
-        result.revision = revision::Method::Survey.current();
+        runner.describe(result);
         runner.estimated_bytes += written_bytes(result).unwrap_or(0.0);
     }
     if result.is_some() {

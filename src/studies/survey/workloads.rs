@@ -10,6 +10,7 @@ use super::experiment::{Experiment, Side};
 use super::lengths::WARM_UP;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
 use crate::config::units::{show_duration, show_size};
+use crate::config::workload::limits::BATCH_OVERHEAD_BYTES;
 use crate::config::workload::{Cluster, PRESET, Workload};
 use crate::studies::shared::cost;
 use crate::studies::shared::machine::Result;
@@ -18,8 +19,6 @@ use crate::studies::shared::request::Request;
 use crate::studies::shared::settings::is_of_load;
 use crate::studies::shared::start::Start;
 
-/// The bytes that a workload allows for the framing of a batch with one record.
-pub(super) const BATCH_OVERHEAD_BYTES: u64 = 128;
 const SHARED_STEPS: &str = "# A survey runs the two cells of each rate at the same time.\n";
 pub(super) const STEADY_NAME: &str = "survey-steady";
 

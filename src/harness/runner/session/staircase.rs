@@ -39,6 +39,16 @@ pub(crate) struct Loaded {
     pub(crate) write_back: Duration,
 }
 
+/// The limits of a load at maximum throughput, the first of which ends it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TopLimits {
+    pub(crate) length: Duration,
+    /// The most bytes of records on all replicas together.
+    pub(crate) record_bytes: u64,
+    /// The most bytes by the counters of this machine's disks.
+    pub(crate) written_bytes: f64,
+}
+
 /// The operations with which a survey climbs one staircase in each round. Its tests implement this
 /// trait with a simulation. Call the methods on the main thread. Those that run a load return `None`
 /// if `stop` ended it.
@@ -51,14 +61,8 @@ pub(crate) trait Stairs {
         stop: &AtomicBool,
     ) -> Result<Option<[Loaded; 2]>, RunError>;
 
-    /// Runs at maximum throughput for `length`, or until the records add up to `bytes_max` on all
-    /// replicas together.
-    fn top(
-        &mut self,
-        length: Duration,
-        bytes_max: u64,
-        stop: &AtomicBool,
-    ) -> Result<Option<Loaded>, RunError>;
+    /// Runs at maximum throughput.
+    fn top(&mut self, limits: TopLimits, stop: &AtomicBool) -> Result<Option<Loaded>, RunError>;
 
     /// Stops the cluster, and returns the folders whose contents may now be deleted.
     fn descend(&mut self) -> Vec<PathBuf>;
@@ -169,20 +173,18 @@ impl Stairs for Staircase {
         })))
     }
 
-    fn top(
-        &mut self,
-        length: Duration,
-        bytes_max: u64,
-        stop: &AtomicBool,
-    ) -> Result<Option<Loaded>, RunError> {
+    fn top(&mut self, limits: TopLimits, stop: &AtomicBool) -> Result<Option<Loaded>, RunError> {
         let session = self.top.as_mut().expect("only a staircase with a top is asked for it");
         if let Some(steps) = &mut self.steps {
             session.slices.standing = std::mem::take(&mut steps.slices.standing);
             session.slices.topics = std::mem::take(&mut steps.slices.topics);
         }
         let load = &mut session.settings.workload.load;
-        (load.duration, load.write_bytes_max) = (length, bytes_max.max(1));
-        session.slices.write_backs.clear();
+        (load.duration, load.write_bytes_max) = (limits.length, limits.record_bytes.max(1));
+        let slices = &mut session.slices;
+        slices.method.write_bytes_max = Some(limits.written_bytes);
+        (slices.meter, slices.is_capped) = (None, false);
+        slices.write_backs.clear();
         session.repeat(stop, &|_| {})?;
         let measured = session.measurements.repeats[0].get(self.rounds);
         Ok(measured.map(|measured| {

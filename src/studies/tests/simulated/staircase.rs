@@ -13,7 +13,7 @@ use crate::analysis::results::measured::Measured;
 use crate::analysis::results::schema::RunResult;
 use crate::config::workload::Workload;
 use crate::harness::runner::run::RunError;
-use crate::harness::runner::session::staircase::{Loaded, Stairs, Workloads};
+use crate::harness::runner::session::staircase::{Loaded, Stairs, TopLimits, Workloads};
 use crate::harness::runner::session::{Cutoff, Method, Repeats};
 use crate::kafka::types::Acks;
 
@@ -164,15 +164,11 @@ impl Stairs for Staircase {
         Ok(halves)
     }
 
-    fn top(
-        &mut self,
-        length: Duration,
-        bytes_max: u64,
-        stop: &AtomicBool,
-    ) -> Result<Option<Loaded>, RunError> {
+    fn top(&mut self, limits: TopLimits, stop: &AtomicBool) -> Result<Option<Loaded>, RunError> {
         let mut session = self.top.take().unwrap();
         let is_stopped = stop.load(Ordering::Relaxed);
-        let top = (!is_stopped).then(|| self.run_top(&mut session, length, bytes_max));
+        let top =
+            (!is_stopped).then(|| self.run_top(&mut session, limits.length, limits.record_bytes));
         self.top = Some(session);
         Ok(top)
     }
