@@ -155,7 +155,9 @@ fn outage(text: &str) -> Result<Duration, String> {
 fn controller_delay(text: &str) -> Result<Duration, String> {
     let delay = duration_from_str(text)?;
     let is_allowed = delay <= AWAY_MAX && delay.subsec_nanos().is_multiple_of(1_000_000);
-    is_allowed.then_some(delay).ok_or("must be whole milliseconds, and fit into an outage".to_owned())
+    is_allowed
+        .then_some(delay)
+        .ok_or("must be whole milliseconds, and fit into an outage".to_owned())
 }
 
 fn long_outage(text: &str) -> Result<Duration, String> {
@@ -265,7 +267,8 @@ impl IsrCostArguments {
     fn check_applied(&self, only: Option<Measurement>, choices: &Choices) -> Result<(), String> {
         let (settings, is_kafka) = (&choices.settings, self.long.system == System::Kafka);
         let has_incidents = only != Some(Measurement::ShortOutages);
-        let has_short_outages = only != Some(Measurement::LongOutage) && self.replication_factor > 1;
+        let has_short_outages =
+            only != Some(Measurement::LongOutage) && self.replication_factor > 1;
         if choices.controller_delays.is_some() && !has_short_outages {
             let advice = "for the long outage on ackmark's brokers, use --set commit_delay";
             return Err(format!("--controller-delay: needs the short outages; {advice}"));
@@ -275,7 +278,8 @@ impl IsrCostArguments {
             return Err(format!("--set {key}: needs the long outage, because {reason}"));
         }
         let properties = settings.get(PROPERTIES_KEY).map_or("", String::as_str);
-        let names = || properties.split(',').filter_map(|pair| Some(pair.split_once('=')?.0.trim()));
+        let names =
+            || properties.split(',').filter_map(|pair| Some(pair.split_once('=')?.0.trim()));
         for key in settings.keys().map(String::as_str) {
             let property = SHARED.iter().find(|row| row.1 == key).map(|row| row.0);
             let is_listed = ALSO_OF_KAFKA.split(' ').any(|listed| listed == key);

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::units::{self, Scalar};
 use crate::config::workload::Cluster;
+use crate::config::workload::limits::BATCH_OVERHEAD_BYTES;
 
 pub(crate) const PROPERTIES_KEY: &str = "kafka_properties";
 pub(crate) const SEGMENT_PROPERTY: &str = "log.segment.bytes";
@@ -25,8 +26,6 @@ pub(crate) const SHARED: [(&str, &str, &str); 8] = [
 /// One day in milliseconds, which caps the timeouts that ackmark's brokers take over from Kafka's
 /// properties. No run with `--need` lasts that long.
 pub(crate) const DAY_MS: u64 = 86_400_000;
-/// The most bytes by which a batch of one record is larger than its value.
-const BATCH_OVERHEAD_BYTES: u64 = 128;
 
 /// The brokers' flush thresholds. A log is synced after `messages` records or `interval_ms`
 /// milliseconds, whichever comes first.

@@ -17,6 +17,7 @@ use crate::config::keys::table::Table;
 use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{Known, MatrixReader, Raw, RawLists, Reader};
 use crate::config::units::Scalar;
+use crate::config::workload::limits::BATCH_OVERHEAD_BYTES;
 use crate::config::{election, units};
 use crate::kafka::types::{Acks, DurabilityMode, FetchMode, Replication, UncleanRecovery};
 
@@ -436,8 +437,7 @@ fn record_size(
     raw: &RawWorkload,
     message_bytes_max: usize,
 ) -> Result<(), ConfigError> {
-    const BATCH_OVERHEAD_BYTES: usize = 128;
-    let most = message_bytes_max.saturating_sub(BATCH_OVERHEAD_BYTES) as u64;
+    let most = (message_bytes_max as u64).saturating_sub(BATCH_OVERHEAD_BYTES);
     let allowed = units::size_in(RECORD_BYTES_MIN..=most);
     let key = "matrix.record_bytes";
     if let Some(list) = raw.matrix.get("record_bytes") {

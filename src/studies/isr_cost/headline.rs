@@ -130,7 +130,9 @@ fn in_short_outages(record: &Record, rule: Rule) -> String {
     let name = name(rule);
     match amounts(&own, "") {
         Some(costs) => format!("{opening} at {RATE_PER_S} records/s, {name} adds {costs}"),
-        None if are_too_few(&own) => format!("Too few events were usable to tell what {name} costs"),
+        None if are_too_few(&own) => {
+            format!("Too few events were usable to tell what {name} costs")
+        }
         None if are_all_none(&own) => format!("{opening}, {name} adds nothing"),
         None => format!("No cost of {name} was found, but some values are undecided"),
     }
@@ -188,13 +190,13 @@ fn amounts(findings: &[Finding<'_>], what: &str) -> Option<String> {
 
 /// Names `clients`, such as `acks=all writes and all reads`.
 fn clients(clients: &[LongClient]) -> String {
-    let group = |pair: [LongClient; 2], both: &'static str| {
-        match pair.map(|client| clients.contains(&client)) {
-            [true, true] => Some(both),
-            [true, false] => Some(pair[0].label()),
-            [false, true] => Some(pair[1].label()),
-            [false, false] => None,
-        }
+    let group = |pair: [LongClient; 2], both: &'static str| match pair
+        .map(|client| clients.contains(&client))
+    {
+        [true, true] => Some(both),
+        [true, false] => Some(pair[0].label()),
+        [false, true] => Some(pair[1].label()),
+        [false, false] => None,
     };
     let groups = [
         group([LongClient::Acks1Writes, LongClient::AcksAllWrites], "all writes"),

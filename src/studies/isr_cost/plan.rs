@@ -251,7 +251,8 @@ impl Plan {
             Ok(Controller { delay_ms, outage_ms, period_ms })
         };
         let Controller { outage_ms, period_ms, .. } = controller(Duration::ZERO)?;
-        let slower_controllers = delays.iter().copied().map(controller).collect::<Result<_, _>>()?;
+        let slower_controllers =
+            delays.iter().copied().map(controller).collect::<Result<_, _>>()?;
         Ok(Plan {
             replication_factor,
             min_isr,
@@ -351,9 +352,12 @@ impl Plan {
         if self.outages().is_empty() {
             return cluster;
         }
-        let slower = self.slower_controllers.iter().map(|Controller { delay_ms, outage_ms, .. }| {
-            format!(" With commits that take {delay_ms} ms longer, the pause is {outage_ms} ms.")
-        });
+        let slower =
+            self.slower_controllers.iter().map(|Controller { delay_ms, outage_ms, .. }| {
+                format!(
+                    " With commits that take {delay_ms} ms longer, the pause is {outage_ms} ms."
+                )
+            });
         format!(
             "{cluster} Followers are paused for {outage_ms} ms, under a lag limit of {lag_limit_ms} \
              ms.{}",

@@ -171,7 +171,8 @@ fn slope(points: &[Point]) -> Option<(f64, f64)> {
     let mean_ms = points.iter().map(|point| point.commit_ms).sum::<f64>() / points.len() as f64;
     let (mut squares, mut products, mut reach) = (0.0, 0.0, 0.0);
     for Point { commit_ms, added, .. } in points {
-        let (offset, ms, (low, high)) = (commit_ms - mean_ms, added.added_ms?, added.interval_ms()?);
+        let (offset, ms, (low, high)) =
+            (commit_ms - mean_ms, added.added_ms?, added.interval_ms()?);
         squares += offset * offset;
         products += offset * ms;
         reach = in_quadrature(reach, offset * (high - ms).max(ms - low));
@@ -184,7 +185,9 @@ fn slope(points: &[Point]) -> Option<(f64, f64)> {
 fn commit_ms(cells: &[Cell]) -> Option<f64> {
     let outages = cells.iter().flat_map(all_outages).filter(|outage| events::is_usable(outage));
     let shrinks = outages.filter_map(|outage| outage.timing.as_ref()?.shrink(outage.fault_ns));
-    median(shrinks.map(|shrink| shrink.committed_ns.saturating_sub(shrink.proposed_ns) as f64 / 1e6))
+    median(
+        shrinks.map(|shrink| shrink.committed_ns.saturating_sub(shrink.proposed_ns) as f64 / 1e6),
+    )
 }
 
 fn all_outages(cell: &Cell) -> impl Iterator<Item = &Outage> {

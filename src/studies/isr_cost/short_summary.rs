@@ -59,7 +59,8 @@ pub(super) fn curves(record: &Record) -> Table {
     for curve in &record.findings.controller_curves {
         let [commits, low, high] = [curve.commits, curve.commits_low, curve.commits_high];
         let slope = format!("{commits:.2} ({low:.2} to {high:.2})");
-        let mut labels = [curve.situation.label().to_owned(), curve.client.label().to_owned(), slope];
+        let mut labels =
+            [curve.situation.label().to_owned(), curve.client.label().to_owned(), slope];
         for point in &curve.points {
             let (commit, events) = (milliseconds(point.commit_ms), point.added.events.to_string());
             let (ms, interval) = (point.added.added_ms.unwrap_or(0.0), point.added.interval_ms());

@@ -173,7 +173,10 @@ fn the_short_outages_derive_their_timeouts_from_the_outage_alone() {
         let plan = planned(&choices, SyncTimes::default()).unwrap();
         let text = plan.workload(Kind::Outages, "fsync", 1);
         let cluster = Workload::from_text(Path::new("isr-cost"), &text).unwrap().cluster;
-        assert_eq!([cluster.replica_lag_time_max, cluster.session_timeout], [MS * lag_ms, MS * 9_000]);
+        assert_eq!(
+            [cluster.replica_lag_time_max, cluster.session_timeout],
+            [MS * lag_ms, MS * 9_000]
+        );
     }
 }
 

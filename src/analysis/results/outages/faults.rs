@@ -115,9 +115,8 @@ fn clause((noun, verb): Words, alike: &[&Fault]) -> String {
             || alike[..*index].iter().all(|earlier| earlier.target != target)
     };
     let count = (0..alike.len()).filter(is_new).count();
-    let are_apart = |pair: &[&Fault]| {
-        pair[0].lasts.is_some_and(|lasts| pair[0].at + lasts <= pair[1].at)
-    };
+    let are_apart =
+        |pair: &[&Fault]| pair[0].lasts.is_some_and(|lasts| pair[0].at + lasts <= pair[1].at);
     let is_rolling = count > 1 && alike.windows(2).all(are_apart);
     counted(count, noun, verb) + if is_rolling { " one after another" } else { "" }
 }

@@ -114,7 +114,8 @@ impl LongOutage {
 
     /// Returns each value's name and text.
     fn texts(&self) -> Vec<(String, String)> {
-        let rate = self.copy_bytes_per_s.map(|rate| (COPYING_RATE.to_owned(), megabytes_per_s(rate)));
+        let rate =
+            self.copy_bytes_per_s.map(|rate| (COPYING_RATE.to_owned(), megabytes_per_s(rate)));
         let wait = self.rejoining().map(|wait| (CONTROLLER_WAIT.to_owned(), wait));
         let times = self.times_ms().into_iter().map(|(name, ms)| (name, seconds(ms)));
         rate.into_iter().chain(wait).chain(times).collect()

@@ -13,6 +13,7 @@ use super::socket_buffer::Connections;
 use crate::config::ConfigError;
 use crate::config::setup::producers::JAVA_LINGER;
 use crate::config::units::{show_duration, show_size};
+use crate::config::workload::limits::BATCH_OVERHEAD_BYTES;
 use crate::config::workload::{Cluster, Fetching, Site, Workload};
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::Method;
@@ -45,8 +46,6 @@ const OVERLOAD_LEAD: Duration = Duration::from_secs(20);
 const PARTITIONS_PER_LEAD_S: u32 = 200;
 /// The smallest segment that the plan chooses, which holds the largest batch of any record size.
 pub(crate) const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
-/// The bytes that a workload allows for the framing of a batch with one record.
-const BATCH_OVERHEAD_BYTES: u64 = 128;
 
 /// The flags that describe the long outage.
 #[derive(Clone, Copy, Debug)]

@@ -70,7 +70,9 @@ impl LongOutage {
                 [[cost.with_ms, cost.without_ms], [cost.late_with_ms, cost.late_without_ms]];
             let times = times.into_iter().flat_map(|times| self.shown(cost, times));
             let name = Some(cost.client.label().to_owned());
-            table.push([name].into_iter().chain(times).chain([cost.controller_ms.map(milliseconds)]));
+            table.push(
+                [name].into_iter().chain(times).chain([cost.controller_ms.map(milliseconds)]),
+            );
         }
         table
     }

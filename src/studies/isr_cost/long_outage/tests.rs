@@ -212,8 +212,7 @@ fn a_stall_of_acks_all_is_put_down_to_catching_up_only_if_it_began_after_the_ret
             ages_ms.iter().for_each(|(step, ms)| writes.timeline_us[*step] = 1_000 * ms);
         })
     };
-    let stall_ms =
-        |incident, ages_ms: &[(usize, u64)]| stalled(incident, ages_ms).return_stall_ms;
+    let stall_ms = |incident, ages_ms: &[(usize, u64)]| stalled(incident, ages_ms).return_stall_ms;
     assert_eq!(stall_ms(Incident::Crash, &[(22, 9_000), (58, 3_300)]), Some(3_300.0));
     assert_eq!(stall_ms(Incident::Crash, &[(49, 9_000), (50, 9_400)]), None);
     assert_eq!(stall_ms(Incident::Restart, &[(1, 3_300), (58, 500)]), None);
@@ -248,9 +247,8 @@ fn an_incident_is_planned_and_reported_with_the_timeouts_that_it_runs_with() {
     let planned = |incident, system, outage_s, settings: &[(&str, &str)]| {
         LongPlan::new(incident, &choices(2, 2, settings), load(outage_s, system), THREADS)
     };
-    let slow_disk = |lag| {
-        planned(Incident::SlowDisk, System::Ackmark, 24, &[("replica_lag_time_max", lag)])
-    };
+    let slow_disk =
+        |lag| planned(Incident::SlowDisk, System::Ackmark, 24, &[("replica_lag_time_max", lag)]);
     assert_eq!(["10s", "24s"].map(|lag| slow_disk(lag).unwrap().expects_gate()), [true, false]);
     assert!(slow_disk("500ms").is_err() && slow_disk("501ms").is_ok());
 

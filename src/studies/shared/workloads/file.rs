@@ -9,6 +9,7 @@ use super::{BLOCK_BYTES, Part, Site};
 use crate::config::setup::brokers::{DAY_MS, fit_control};
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, JAVA_IN_FLIGHT};
 use crate::config::units::show_size;
+use crate::config::workload::limits::BATCH_OVERHEAD_BYTES;
 use crate::config::workload::{Client, Cluster, PRESET, Preset};
 use crate::kafka::types::DurabilityMode::{self, PageCache};
 use crate::studies::shared::budget::warm_up_s;
@@ -26,8 +27,6 @@ const RETAINED_S: f64 = 10.0;
 /// The seconds of load for which segments are sized, whatever the budget and the number of modes.
 /// This covers the longest run of the default budget.
 const SIZING_S: f64 = 202.0;
-/// The bytes that a workload allows for the framing of a batch with one record.
-const BATCH_OVERHEAD_BYTES: usize = 128;
 
 /// Keys of `[cluster]` and `[load]`.
 type Keys<'a> = BTreeMap<&'a str, String>;
@@ -102,7 +101,7 @@ pub(super) fn text(part: Part, record: &Record, site: &Site) -> String {
 
 /// Returns the defaults of Kafka's Java client, overridden by the user's own producer settings.
 fn producer_keys(need: &Need, count: u32) -> Keys<'static> {
-    let partitioner = if need.system == System::Existing { "sticky" } else { "key-random" };
+    let partitioner = if need.has_keys() { "key-random" } else { "sticky" };
     let mut keys = Keys::from([
         ("producers", count.to_string()),
         ("linger", format!("{}us", need.linger().as_micros())),
@@ -131,7 +130,7 @@ fn broker_keys(record: &Record, need: &Need, site: &Site) -> Keys<'static> {
         keys.insert("shards", plan.shards.to_string());
         keys.insert("segment_bytes", format!("{}MiB", sizes.segment_bytes / MIB));
     }
-    let batch_bytes = record.record_bytes() as usize + BATCH_OVERHEAD_BYTES;
+    let batch_bytes = record.record_bytes() as usize + BATCH_OVERHEAD_BYTES as usize;
     if sizes.segment_bytes == MIB {
         // The default of `message_bytes_max` is a few bytes larger than a segment of 1 MiB.
         keys.insert("message_bytes_max", "1MiB".to_owned());
