@@ -155,7 +155,7 @@ fn a_run_gives_way_to_another_writer_but_may_use_a_volume_of_its_own() {
         (run, "data/ackmark-run-*", false),
         (&long_run, "data", true),
         ("survey data --budget 1m", "data", true),
-        ("isr-cost data --only short-outages --controller-delay 0ms", "data", true),
+        ("isr-cost data --only short-outages", "data", true),
     ] {
         let script = format!(
             r#""$0" {command} & until ls -d data/ackmark-run-*/*/broker-1 >/dev/null 2>&1; do

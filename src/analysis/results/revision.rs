@@ -94,8 +94,9 @@ const SIZES: [&str; 9] = [
 ];
 
 /// The settings that the short outages of `isr-cost` derive from their length.
-const TIMEOUTS: [&str; 6] = [
+const TIMEOUTS: [&str; 7] = [
     "load.duration",
+    "load.warmup",
     "cluster.replica_lag_time_max",
     "cluster.replica_fetch_wait_max",
     "cluster.replica_fetch_backoff",

@@ -36,7 +36,7 @@ const DEFAULT_PARTITIONS: u32 = 24;
 const DEFAULT_RECORD_BYTES: u32 = 1_024;
 /// The keys of `[cluster]` that apply to Kafka, besides those in `SHARED` and `OF_KAFKA`.
 const ALSO_OF_KAFKA: &str = "controllers controller_rtt driver_zone idle_partitions pin zones \
-    zone_jitter zone_rtt metadata_append_linger";
+    zone_jitter zone_rtt metadata_append_linger unclean_recovery";
 
 /// Measure the latency that the min-ISR gate and the wait for the controller add to acks=1 and
 /// acks=all

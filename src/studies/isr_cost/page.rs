@@ -16,8 +16,8 @@ const TITLE: &str = "What do the min-ISR gate and the wait for the controller co
 const PICTURE_TITLE: &str = "One short outage under each variant";
 
 const LONG_METHOD: &str = "Each incident ran once with the min-ISR gate and, if the ISR fell below \
-    min ISR, once without it. Only the acks=1 load is heavy. A light acks=all producer writes to \
-    the loaded partitions and, in the same requests, to another topic with min ISR 1. A \
+    min ISR, once without it. Only the acks=1 load is heavy. A light acks=all producer writes \
+    under the same min ISR and, in the same requests, to another topic with min ISR 1. A \
     record is late if it waits 250 ms longer than twice the usual latency. The controller's part of \
     a wait is the time in which it was committing an election or an ISR change.";
 

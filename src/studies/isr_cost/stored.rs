@@ -21,6 +21,11 @@ use crate::config::setup::brokers::PROPERTIES_KEY;
 use crate::runtime::measure::atomic_file;
 use crate::studies::shared::record_file::{ReadError, RecordFile};
 
+/// The first revision in which an incident's `acks=all` clients use the loaded partitions.
+const LOADED_PARTITIONS_REVISION: u32 = 3;
+const IDLE_TOPIC: &str =
+    "this earlier method timed acks=all on an idle topic, so its waits leave out the catching up";
+
 /// The folder of all `isr-cost` results below `OUT`, which is also the name of their history.
 pub(crate) const NAME: &str = "isr-cost";
 pub(crate) const PAGE_FILE: &str = "isr-cost.html";
@@ -264,6 +269,10 @@ impl Record {
         let has_new_values = !self.findings.healthy.is_empty() || !self.incidents.is_empty();
         if self.warnings.is_empty() && !has_new_values {
             self.warnings = cautions::of(&results);
+        }
+        let is_idle = |result: &RunResult| result.revision.number < LOADED_PARTITIONS_REVISION;
+        if !self.incidents.is_empty() && results.iter().any(is_idle) {
+            self.warnings.push(IDLE_TOPIC.to_owned());
         }
         Ok(IsrCost { record: self, results })
     }

@@ -422,8 +422,8 @@ fn the_long_outage_gives_the_headline_and_the_report_keeps_the_short_outages() {
 #[test]
 fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
     for (modes, outage_s, speed, system, phrase) in [
-        (&["fsync"][..], 60, 3.0, System::Ackmark, "s to acks=all writes to other partitions"),
-        (&["fsync"], 20, 0.5, System::Ackmark, "adds at least 1"),
+        (&["fsync"][..], 60, 3.0, System::Ackmark, "22 s to acks=all writes to other partitions"),
+        (&["fsync"], 20, 0.5, System::Ackmark, "adds at least 12 s"),
         (&[], 20, 3.0, System::Ackmark, "delays an ISR change by 26.2 to 53 ms."),
         (&[], 300, 9.0, System::Kafka, "Min ISR 1 stood in"),
     ] {

@@ -25,6 +25,10 @@ const STARTING_S: u64 = 2;
 /// The shortest time that catching up can be seen to take, because the ISRs are polled.
 const CATCH_UP_NS_MIN: u64 = 50_000_000;
 
+/// The commits for which the catching up after a freeze must last to show the copying rate. The
+/// readers first wait for up to two, so the copying then takes most of the time.
+const FREEZE_COMMITS: u32 = 8;
+
 /// The fraction of the socket buffers' limit from which a load that was not sustained counts as too
 /// much for them. A real connection can carry a little less than the limit.
 const OVERLOAD_FRACTION: f64 = 0.85;
@@ -140,10 +144,11 @@ impl<'a> Event<'a> {
         (worst_ns > 2 * writes.threshold_ns).then(|| ms(worst_ns))
     }
 
-    /// Returns the nanoseconds of the catching up that grow with the backlog. The controller's
-    /// commits do not.
+    /// Returns the nanoseconds of the catching up that grow with the backlog. The commits with which
+    /// a follower rejoins do not. After a freeze they come first, while the followers are copying.
     fn copying_ns(self, incident: Incident) -> u64 {
-        let commits_ns = self.details.rejoin_waits_ns.map_or(0, |(_, longest)| longest);
+        let rejoining = self.details.rejoin_waits_ns.filter(|_| incident != Incident::Freeze);
+        let commits_ns = rejoining.map_or(0, |(_, longest)| longest);
         self.catch_up_ns(incident).saturating_sub(commits_ns).max(CATCH_UP_NS_MIN)
     }
 
@@ -323,7 +328,8 @@ pub(crate) fn of(
     let shows_copying = incident != Incident::SlowDisk && (below_min_isr || with.has_recovered());
     // Followers also copy during a commit, so a long commit hides how long they needed.
     let delay = workload.cells()[0].cluster.commit_delay + workload.cluster.controller_rtt;
-    let shows_copying = shows_copying && delay <= Duration::from_nanos(with.copying_ns(incident));
+    let hidden = if incident == Incident::Freeze { FREEZE_COMMITS * delay } else { delay };
+    let shows_copying = shows_copying && hidden <= Duration::from_nanos(with.copying_ns(incident));
     let has_restarted = matches!(incident, Incident::Restart | Incident::Crash);
     LongOutage {
         below_min_isr,

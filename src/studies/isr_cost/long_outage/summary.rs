@@ -44,8 +44,9 @@ impl LongOutage {
     /// no time without the gate unless that run took place.
     fn shown(&self, cost: &GateCost, times: [f64; 2]) -> [Option<String>; 2] {
         let shown = |ms: f64, has_recovered: bool| {
-            // Only the heavy load's readers wait for the followers to catch up.
-            let is_bound = cost.client == LongClient::Acks1Reads && !has_recovered;
+            // All clients of the loaded partitions but the acks=1 writers wait for the followers.
+            let is_spared = [LongClient::Acks1Writes, LongClient::OtherPartitions];
+            let is_bound = !is_spared.contains(&cost.client) && !has_recovered;
             format!("{}{:.1}", if is_bound { ">=" } else { "" }, ms / 1e3)
         };
         [

@@ -243,6 +243,19 @@ fn a_slow_controller_is_named_and_does_not_change_the_copying_rate() {
 }
 
 #[test]
+fn a_freeze_shows_the_copying_rate_only_if_the_commits_are_a_small_part_of_the_catching_up() {
+    let rate = |delay: &str, commits_ns: u64| {
+        let choices = choices(3, 2, &[("commit_delay", delay)]);
+        let plan = LongPlan::new(Incident::Freeze, &choices, load(20, System::Ackmark), THREADS);
+        altered(&plan.unwrap(), |details| details.rejoin_waits_ns = Some((commits_ns, commits_ns)))
+            .copy_bytes_per_s
+    };
+    assert!(rate("0s", REJOIN_NS).is_some());
+    assert_eq!(rate("500ms", 1_000_000_000), rate("0s", REJOIN_NS));
+    assert_eq!(rate("2s", 4_000_000_000), None);
+}
+
+#[test]
 fn an_incident_is_planned_and_reported_with_the_timeouts_that_it_runs_with() {
     let planned = |incident, system, outage_s, settings: &[(&str, &str)]| {
         LongPlan::new(incident, &choices(2, 2, settings), load(outage_s, system), THREADS)
