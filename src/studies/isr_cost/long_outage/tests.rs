@@ -199,7 +199,8 @@ fn altered(plan: &LongPlan, change: impl Fn(&mut LongOutageDetails)) -> LongOuta
     let outage = &mut result.cells[0].steady_state.as_mut().unwrap().windows[0].outages[0];
     change(outage.long.as_deref_mut().unwrap());
     let workload = plan.workload(Gate::With, Duration::from_secs(60)).unwrap();
-    findings::of(plan, &workload, Event::usable(plan, &result).unwrap(), None)
+    let event = Event::usable(plan, &result).unwrap();
+    findings::of(plan, &workload, event, event.fell_below_min_isr(plan).then_some(event))
 }
 
 #[test]
