@@ -113,7 +113,7 @@ fn blocks_after(record: &Record, cuts: &[Cut]) -> Vec<Block> {
                 ("Stall", long::stall(incidents)),
                 ("Backlog", long::backlog(record, leading)),
                 ("Scaling", long::scaling(record, leading)),
-                ("Healthy", headline::in_sync(record).or_else(|| leading.healthy())),
+                ("Healthy", joined([headline::in_sync(record), leading.healthy()])),
                 ("Advice", leading.advice()),
                 ("Tested", joined(tested.into_iter().chain([settings(record)]))),
             ];

@@ -140,8 +140,8 @@ impl LongOutage {
     pub(crate) fn healthy(&self) -> Option<String> {
         let [heavy, light] = [self.healthy_acks_1_ms?, self.healthy_acks_all_ms?].map(milliseconds);
         Some(format!(
-            "Before the outage, the p50 was {heavy} ms for the acks=1 load, with its linger, and \
-             {light} ms for the light acks=all producer."
+            "The p50 was {heavy} ms for the acks=1 load, with its linger, and {light} ms for \
+             acks=all."
         ))
     }
 }

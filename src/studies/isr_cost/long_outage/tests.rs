@@ -91,7 +91,7 @@ fn result(plan: &LongPlan, gate: Gate, speed: f64) -> RunResult {
         downtime_ns: matches!(plan.incident, Incident::Restart | Incident::Crash)
             .then(|| ns(outage_s)),
         incomplete_after_return_ns: ns(catch_up_s) + rejoin_ns,
-        late_after_return_ns: ns(catch_up_s) + rejoin_ns,
+        late_after_return_ns: ns(catch_up_s),
         rejoin_waits_ns: (is_ours && leaves_isr).then_some((26_200_000, REJOIN_NS)),
         healthy_writes_ns: Some(2_100_000),
         writes: held(same_s, same_s),
