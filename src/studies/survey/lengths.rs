@@ -19,7 +19,7 @@ pub(super) const ROUNDS_MIN: usize = 3;
 /// The rounds that are planned if they leave ample lengths. Four halve the interval of three.
 const ROUNDS_WANTED: usize = 4;
 const ROUNDS_MAX: usize = 100;
-const HOLD_S: Limits = Limits { least: 0.5, ample: 4.0, most: 30.0 };
+const HOLD_S: Limits = Limits { least: 0.5, ample: 3.5, most: 30.0 };
 const STEP_S: Limits = Limits { least: 0.4, ample: 1.4, most: 10.0 };
 /// A curve gives up the steps beyond this number before it gives up a round.
 pub(super) const STEPS_ENOUGH: usize = 4;
@@ -29,7 +29,7 @@ const HEAVY_STEP_S_MIN: f64 = 0.2;
 /// expected costs does not take a round away.
 const SAFE_FRACTION: f64 = 0.85;
 /// The fraction of a round's time that goes to the maxima, once they are held for an ample time.
-const HOLD_TIME_FRACTION: f64 = 0.45;
+const HOLD_TIME_FRACTION: f64 = 0.42;
 /// The fraction of a round's bytes that the steps get if the maxima want the remainder.
 const STEP_BYTES_FRACTION: f64 = 0.2;
 /// A step is not shortened while it writes less than this fraction of a round's bytes.
@@ -246,7 +246,7 @@ mod tests {
         sides.iter_mut().for_each(|side| side.fixed.seconds = 5.0);
         let (rounds, lengths) = plan(&mut sides, room(280.0, 230e9)).unwrap();
         assert_eq!((rounds, sides[0].steps.len()), (4, 4));
-        assert!(lengths.step_s >= 1.5 && lengths.hold_s >= 5.0, "{lengths:?}");
+        assert!(lengths.step_s >= 1.6 && lengths.hold_s >= 4.5, "{lengths:?}");
     }
 
     #[test]

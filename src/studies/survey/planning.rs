@@ -37,7 +37,7 @@ const PROBE_S: f64 = 0.6;
 const PROBES_FRACTION: f64 = 0.06;
 /// The fraction of a staircase's time for which it may first wait for the stalls that the previous
 /// one's deleted files cause.
-const COOL_DOWN_FRACTION: f64 = 0.16;
+const COOL_DOWN_FRACTION: f64 = 0.145;
 /// The fraction of the time and of the bytes that the rounds leave for `--only steady`.
 const STEADY_FRACTION: f64 = 0.5;
 
