@@ -28,6 +28,9 @@ const HEAVY_STEP_S_MIN: f64 = 0.2;
 /// Steps are removed until three rounds fit this fraction of the room, so that an error in the
 /// expected costs does not take a round away.
 const SAFE_FRACTION: f64 = 0.85;
+/// The fraction of the budget by which the last of three rounds may overrun it, if the earlier ones
+/// took longer than planned.
+const OVERTIME_FRACTION: f64 = 0.05;
 /// The fraction of a round's time that goes to the maxima, once they are held for an ample time.
 const HOLD_TIME_FRACTION: f64 = 0.42;
 /// The fraction of a round's bytes that the steps get if the maxima want the remainder.
@@ -127,12 +130,22 @@ impl Lengths {
     }
 
     /// Returns the lengths of the next of `rounds` further rounds, and how many of those fit.
-    pub(super) fn of_next(
+    fn of_next(sides: &[Expected], room: Room, rounds: usize) -> Option<(usize, Lengths)> {
+        (1..=rounds).rev().find_map(|rounds| Some((rounds, Lengths::fit(sides, room, rounds)?)))
+    }
+
+    /// Like `of_next`, for the `further` of the `planned` rounds of a survey with `budget`.
+    pub(super) fn of_round(
         sides: &[Expected],
         room: Room,
-        rounds: usize,
+        budget: Duration,
+        further: usize,
+        planned: usize,
     ) -> Option<(usize, Lengths)> {
-        (1..=rounds).rev().find_map(|rounds| Some((rounds, Lengths::fit(sides, room, rounds)?)))
+        let overtime = Cost { seconds: OVERTIME_FRACTION * budget.as_secs_f64(), bytes: 0.0 };
+        let longer = Room { left: room.left.plus(overtime), ..room };
+        Lengths::of_next(sides, room, further)
+            .or_else(|| Lengths::of_next(sides, longer, further).filter(|_| planned == ROUNDS_MIN))
     }
 
     fn is_at(&self, sides: &[Expected], level: fn(&Limits) -> f64) -> bool {
@@ -266,6 +279,16 @@ mod tests {
         let loads: Vec<f64> = sides[0].steps.iter().map(|step| step.bytes_per_s).collect();
         assert_eq!((rounds, loads), (3, vec![1e6, heaviest]));
         assert!(plan(&mut sides, room(5.0, 230e9)).is_none());
+    }
+
+    #[test]
+    fn only_the_third_round_may_overrun_the_budget_and_only_a_little() {
+        // The shortest round of these sides takes 22 s.
+        let runs = |left_s, planned| {
+            let budget = Duration::from_secs(100);
+            Lengths::of_round(&sides(500e6), room(left_s, 230e9), budget, 1, planned).is_some()
+        };
+        assert_eq!([runs(20.0, 3), runs(16.0, 3), runs(20.0, 4)], [true, false, false]);
     }
 
     #[test]

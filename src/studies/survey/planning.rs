@@ -141,7 +141,7 @@ impl Runner<'_> {
     /// Returns the lengths of the next round, and how many of the `rounds` are still to come.
     pub(super) fn next_round(&self, rounds: usize) -> Option<(usize, Lengths)> {
         let further = rounds - self.experiment.rounds;
-        Lengths::of_next(&self.expected, self.room(further), further)
+        Lengths::of_round(&self.expected, self.room(further), self.request.budget, further, rounds)
             .filter(|_| !self.is_interrupted())
     }
 

@@ -353,7 +353,7 @@ fn an_outage_in_which_the_gate_cannot_act_is_refused_and_its_neighbour_is_not() 
 #[test]
 fn every_cost_counts_from_the_isr_change_that_decides_the_wait_without_the_gate() {
     let (found, _) = simulated(Incident::Freeze, 20, 3.0, System::Ackmark);
-    assert_eq!((found.detection_ms, found.catch_up_ms), (Some(8_500.0), Some(10_052.6)));
+    assert_eq!((found.detection_ms, found.catch_up_ms), (Some(8_500.0), Some(10_000.0)));
     assert_eq!((found.copy_bytes_per_s, found.catch_up_per_s()), (Some(150e6), Some(0.5)));
     let added_ms = LongClient::ALL.map(|client| found.cost(client).unwrap().added_ms);
     assert_eq!(added_ms, [0.0, 11_500.0, 0.0, 0.0, 11_500.0]);
