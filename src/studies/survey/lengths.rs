@@ -283,12 +283,12 @@ mod tests {
 
     #[test]
     fn only_the_third_round_may_overrun_the_budget_and_only_a_little() {
-        // The shortest round of these sides takes 22 s.
+        // The shortest round of these sides takes 26 s.
         let runs = |left_s, planned| {
             let budget = Duration::from_secs(100);
             Lengths::of_round(&sides(500e6), room(left_s, 230e9), budget, 1, planned).is_some()
         };
-        assert_eq!([runs(20.0, 3), runs(16.0, 3), runs(20.0, 4)], [true, false, false]);
+        assert_eq!([runs(23.0, 3), runs(20.0, 3), runs(23.0, 4)], [true, false, false]);
     }
 
     #[test]
