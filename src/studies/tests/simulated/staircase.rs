@@ -26,6 +26,8 @@ pub(super) struct Staircase {
     top: Option<Session>,
     /// The bytes that each replica keeps in its logs, or `None` while the cluster is stopped.
     stored_bytes: Option<f64>,
+    /// The bytes that the steps of this climb have appended to each replica.
+    logged_bytes: f64,
     kept: Vec<RunResult>,
 }
 
@@ -40,6 +42,7 @@ impl Staircase {
             steps: open(workloads.steps, None),
             top: open(workloads.top, cutoff),
             stored_bytes: None,
+            logged_bytes: 0.0,
             kept: Vec::new(),
         }
     }
@@ -88,6 +91,7 @@ impl Staircase {
             if acks == Acks::All {
                 self.machine.state.borrow_mut().drive = cluster.drive;
                 self.store(session, &whole, cluster.load_s);
+                self.logged_bytes += cluster.load_s * whole.bytes_per_s;
             }
             let trace = Trace { warmup_s, seconds, ..Trace::of(world, &half, measured_s) };
             let measured = trace.measured(session.cells[at].1.len(), half.record_bytes as u64);
@@ -129,7 +133,12 @@ impl Staircase {
         let counts = &mut measured.counts;
         counts.due_records = counts.sent_records;
         (counts.unanswered_records, counts.unsent_records) = (0, 0);
-        let loaded = loaded(&measured, sending_s, cluster.at.time - sending_s);
+        // The model begins with empty segments. Those that the steps have left roll sooner, so the
+        // disk begins and ends its write-back that much earlier.
+        let filled_bytes = self.logged_bytes % (load.partitions * load.segment_bytes);
+        let earlier_s = sending_s * filled_bytes / (cluster.load_s * load.bytes_per_s);
+        let write_back_s = (cluster.at.time - sending_s - earlier_s).max(0.0);
+        let loaded = loaded(&measured, sending_s, write_back_s);
         session.record(0, &trace, measured);
         loaded
     }
@@ -174,7 +183,7 @@ impl Stairs for Staircase {
     }
 
     fn descend(&mut self) -> Vec<PathBuf> {
-        self.stored_bytes = None;
+        (self.stored_bytes, self.logged_bytes) = (None, 0.0);
         Vec::new()
     }
 
