@@ -86,8 +86,8 @@ pub(super) fn place_leaders(spec: &mut CellSpec, faults: &[Fault]) {
 }
 
 /// Orders the replica `lists` so that `faulty` leads the first partition, whose elections are timed.
-/// It follows a single partition instead: the min-ISR gate holds a producer's connection, and a slow
-/// broker leaves the ISR, only in a partition whose leader stays.
+/// If there is only one partition, `faulty` is its follower instead. The min-ISR gate holds a
+/// producer's connection, and a slow broker leaves the ISR, only in a partition whose leader stays.
 fn order_around(faulty: BrokerId, lists: &mut [Vec<BrokerId>], partitions: u32) {
     lists.sort_by_key(|replicas| {
         let position = replicas.iter().position(|id| *id == faulty);
