@@ -217,9 +217,9 @@ bench-request: build
 bench-stream: build
 	ACKMARK=$(ACKMARK) DATA="$(DATA)" scripts/bench_stream.py $(if $(PARTS),--only $(PARTS))
 
-# compare the maximum throughput of preset=fast with other settings and with Kafka, for twelve shapes of load; PARTS
+# compare the maximum throughput of preset=fast with other settings and with Kafka, for fifteen shapes of load; resumes; PARTS
 bench-grid: build kafka
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_grid.py $(if $(PARTS),--only $(PARTS))
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" KAFKA="$(KAFKA)" scripts/bench_grid.py --keep target/grid-shapes $(if $(PARTS),--only $(PARTS))
 
 # count the brokers' instructions per request on simulated I/O; needs valgrind
 bench-instructions: build

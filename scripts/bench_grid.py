@@ -6,6 +6,9 @@ after its warm-up, and, in the synced modes, `fast` with the log layout that it 
 has no O_DIRECT, so it syncs with fsync where the brokers use direct-dsync. One Kafka cluster serves
 all shapes. It runs each of them until its JIT compilers have little to do before the rounds begin,
 and is suspended while the other sides run.
+The shapes whose names end in `emulated` run without Kafka on an emulated disk whose only limit is
+its bandwidth, and are also compared with that limit. They need root, /dev/fuse, loop devices and
+4 GB of free memory.
 The sides are interleaved, and each runs once the disk is quiet. A ratio is the median over the
 rounds. It misses its target only if every round does. If Kafka's warm-up reached its limit,
 the ratio to Kafka may be too high, and so it is not judged unless it misses.
@@ -18,6 +21,7 @@ nothing could be measured, Kafka does not start or the data directory cannot be 
 """
 
 import argparse
+import importlib
 import json
 import os
 import re
@@ -27,7 +31,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -37,23 +41,33 @@ import run_results
 import warm_kafka
 import warm_memory
 from bench_request import positive
+from finished_shapes import FinishedShapes, Measured
 from rest import reports_free_pages, rest
 from rounds import MISSED, Rounds, Spread, add_calm_seconds, bounds_of
 from warm_kafka import Cluster
 
+sys.path.append(str(Path(__file__).resolve().parent / "calibrate"))
+rig = importlib.import_module("rig")
+
 FAST, DEFAULT, OTHER_LAYOUT, KAFKA, EARLIER = "fast", "default", "other layout", "Kafka", "earlier"
-BEST_OTHER = "best other"
+BEST_OTHER, DISK = "best other", "disk"
 NOT_MEASURED, NOT_JUDGED = "not measured", "not judged"
 BEST_OTHER_MIN = 0.95
 KAFKA_RATIO_MIN = 3.0
+DISK_RATIO_MIN = 0.85
+# The bandwidth of the emulated disk, which all replicas share.
+EMULATED_MB_PER_S = 125
+REPLICAS = 3
+# A run reserves space for a much faster disk. Only the blocks that it writes take memory.
+EMULATED_BYTES = 60 << 30
 # The gain over an earlier build's `fast` that is expected from MANY_PARTITIONS on.
 GAINS_MIN = {"fsync": 2.0, "direct-dsync": 1.5}
 MANY_PARTITIONS = 200
 # The memory that is kept warm for the page cache. Only half of it can hold large folios.
 WARM_BYTES = 10 << 30
 SEGMENT_BYTES = "16MiB"
-# The warm-up must outlast the creation of the logs' files, which a journal defers to its first
-# checkpoint at the latest, and the time until Kafka's followers fetch all partitions of a new topic.
+# The warm-up must outlast the creation of the logs' files, and the time until Kafka's followers fetch
+# all partitions of a new topic.
 WARM_UP_MS, WARM_UP_MS_PER_PARTITION = 1000, 20
 # A shorter run would favour a side that has not yet begun to write its dirty pages back.
 PAGE_CACHE_MS_MIN = 12_000
@@ -71,10 +85,12 @@ class Shape(NamedTuple):
     partitioner: str
     record_bytes: int
     batch_kib: int
+    is_emulated: bool = False
 
     def name(self) -> str:
         keys = "sticky" if self.partitioner == "sticky" else "keyed"
-        return f"{self.mode}-{self.partitions}-{keys}-{self.record_bytes}B-{self.batch_kib}KiB"
+        load = f"{self.mode}-{self.partitions}-{keys}-{self.record_bytes}B-{self.batch_kib}KiB"
+        return f"{load}-emulated" if self.is_emulated else load
 
 
 SHAPES = (
@@ -90,6 +106,9 @@ SHAPES = (
     Shape("direct-dsync", 48, "key-random", 100, 16),
     Shape("direct-dsync", 48, "sticky", 1024, 256),
     Shape("direct-dsync", 500, "key-random", 1024, 16),
+    Shape("fsync", 3, "key-random", 1024, 16, is_emulated=True),
+    Shape("fsync", 48, "key-random", 1024, 16, is_emulated=True),
+    Shape("direct-dsync", 500, "key-random", 1024, 16, is_emulated=True),
 )
 # The JVMs compile a method after a number of calls, so small requests warm them up soonest.
 FIRST_LOAD = Shape("page-cache", 3, "key-random", 100, 2)
@@ -110,6 +129,16 @@ def without_paths(text: str) -> str:
     return re.sub(r"(?<![\w.])/[^\s'\"`,:;)]+", "PATH", " ".join(text.split()))
 
 
+@contextmanager
+def emulated_disk() -> Iterator[Path]:
+    """Yields a directory on a new disk without a write cache, whose only limit is its bandwidth."""
+    if os.geteuid() != 0:
+        raise RunFailed("the emulated disk needs root")
+    behaviour = rig.Behaviour(1e6 * EMULATED_MB_PER_S, is_parallel=True, is_write_through=True)
+    with rig.drive(behaviour, size_bytes=EMULATED_BYTES) as mount:
+        yield mount
+
+
 class Bench:
     """Runs the sides of one shape."""
 
@@ -124,12 +153,13 @@ class Bench:
     def sides(self) -> list[str]:
         is_synced = self.shape.mode in GAINS_MIN
         is_many = self.shape.partitions >= MANY_PARTITIONS and self.shape.batch_kib == 16
+        is_real = not self.shape.is_emulated
         wanted = {
             FAST: True,
             DEFAULT: True,
             OTHER_LAYOUT: is_synced,
-            KAFKA: bool(self.options.kafka),
-            EARLIER: bool(self.options.earlier) and is_synced and is_many,
+            KAFKA: bool(self.options.kafka) and is_real,
+            EARLIER: bool(self.options.earlier) and is_synced and is_many and is_real,
         }
         return [side for side, is_wanted in wanted.items() if is_wanted]
 
@@ -164,19 +194,21 @@ class Bench:
             keys["cluster.log_layout"] = "segments" if self.layout == "journal" else "journal"
         return "".join(f"{key} = {json.dumps(value)}\n" for key, value in keys.items())
 
-    def command(self, side: str) -> list[str]:
+    def command(self, side: str, data: str) -> list[str]:
         if side != KAFKA:
             program = self.options.earlier if side == EARLIER else self.options.ackmark
-            return [program, "run", "--no-floors", "--data", self.options.data]
+            return [program, "run", "--no-floors", "--data", data]
         assert self.kafka, "Kafka is a side only if it runs"
         return [self.options.ackmark, "drive", "--not-in-use", "--bootstrap", self.kafka.bootstrap]
 
     def mb_per_s(self, side: str) -> float:
-        rest(self.options.data)
-        with tempfile.TemporaryDirectory() as out:
+        # Each run gets a new emulated disk, because the disk's memory never shrinks.
+        disk = emulated_disk() if self.shape.is_emulated else nullcontext(self.options.data)
+        with disk as data, tempfile.TemporaryDirectory() as out:
+            rest(data)
             workload = Path(out, "grid.toml")
             workload.write_text(self.workload(side))
-            command = [*self.command(side), "--out", out, str(workload)]
+            command = [*self.command(side, str(data)), "--out", out, str(workload)]
             with self.kafka.resumed() if self.kafka and side == KAFKA else nullcontext():
                 done = subprocess.run(command, capture_output=True, text=True, check=False)
             if done.returncode != 0:
@@ -200,7 +232,7 @@ class Bench:
             return None
         try:
             rate = self.mb_per_s(side)
-        except (RunFailed, OSError) as failure:
+        except (RunFailed, OSError, subprocess.CalledProcessError) as failure:
             self.failures[side] = without_paths(str(failure))
             print(f"# {self.shape.name()}, {side}: {failure}", file=sys.stderr, flush=True)
             return None
@@ -214,15 +246,21 @@ class Bench:
         def load() -> bool:
             return Bench(longer, self.shape, self.kafka).attempt(KAFKA) is not None
 
-        if self.kafka:
+        if self.kafka and KAFKA in self.sides():
             self.is_kafka_cold = not self.kafka.warms_up(load, runs_max)
 
-    def measure(self, rounds: Rounds) -> dict[str, list[float]]:
-        """Returns the rounds of each side that completed all of them."""
+    def measure(self) -> Measured:
+        self.warm_up_kafka(*SHAPE_WARM_UP)
         sides = self.sides()
         runs = [partial(self.attempt, side) for side in sides]
+        rounds = new_rounds(self.options)
         results = zip(sides, rounds.interleave(self.options.rounds, runs), strict=True)
-        return {side: list(filter(None, rates)) for side, rates in results if all(rates)}
+        rates = {side: list(filter(None, own)) for side, own in results if all(own)}
+        return Measured(self.layout, rates, self.failures, self.is_kafka_cold, rounds.tally())
+
+
+def new_rounds(options: argparse.Namespace) -> Rounds:
+    return Rounds(options.calm_seconds, lambda: rest(options.data))
 
 
 class Comparison(NamedTuple):
@@ -245,8 +283,9 @@ class Comparison(NamedTuple):
         return f"{line}: Kafka had not warmed up" if self.is_kafka_cold else line
 
 
-def comparisons(bench: Bench, rates: dict[str, list[float]]) -> Iterator[Comparison]:
+def comparisons(bench: Bench, measured: Measured) -> Iterator[Comparison]:
     """Yields a comparison for each target. The best other setting is unknown if one has failed."""
+    rates = measured.rates
     for reference, candidates, target in (
         (BEST_OTHER, (DEFAULT, OTHER_LAYOUT), BEST_OTHER_MIN),
         (KAFKA, (KAFKA,), KAFKA_RATIO_MIN),
@@ -259,29 +298,45 @@ def comparisons(bench: Bench, rates: dict[str, list[float]]) -> Iterator[Compari
             yield Comparison(reference, target)
             continue
         best = max((rates[side] for side in sides), key=statistics.median)
-        is_kafka_cold = reference == KAFKA and bench.is_kafka_cold
+        is_kafka_cold = reference == KAFKA and measured.is_kafka_cold
         yield Comparison(reference, target, Spread.of_ratios(rates[FAST], best), is_kafka_cold)
+    if bench.shape.is_emulated:
+        fractions = [rate * REPLICAS / EMULATED_MB_PER_S for rate in rates.get(FAST, [])]
+        yield Comparison(DISK, DISK_RATIO_MIN, Spread.of(fractions) if fractions else None)
 
 
-def measure(options: argparse.Namespace, kafka: Cluster | None) -> Iterator[str]:
+def measure(
+    options: argparse.Namespace, kafka: Cluster | None, finished: FinishedShapes
+) -> Iterator[str]:
     """Prints the table, and yields the outcome of each target."""
     if options.earlier:
         version = subprocess.check_output([options.earlier, "--version"], text=True)
         print(f"The earlier build is {version.strip()}.")
-    rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
+    rounds = new_rounds(options)
     for shape in (shape for shape in SHAPES if shape.name() in options.only):
-        bench = Bench(options, shape, kafka)
-        bench.warm_up_kafka(*SHAPE_WARM_UP)
-        rates = bench.measure(rounds)
-        medians = {side: f"{statistics.median(own):.0f}" for side, own in rates.items()}
+        bench, name = Bench(options, shape, kafka), shape.name()
+        if measured := finished.find(name):
+            print(f"# {name} is taken from {finished.file(name)}", file=sys.stderr, flush=True)
+        else:
+            measured = bench.measure()
+            finished.keep(name, measured)
+        rounds.add(measured.tally)
+        medians = {side: f"{statistics.median(own):.0f}" for side, own in measured.rates.items()}
         listed = ", ".join(f"{side} {medians.get(side, '-')}" for side in bench.sides())
-        print(f"{shape.name()} ({bench.layout or 'layout unknown'}), MB/s: {listed}")
-        for side, reason in bench.failures.items():
+        print(f"{name} ({measured.layout or 'layout unknown'}), MB/s: {listed}")
+        for side, reason in measured.failures.items():
             print(f"  {side} failed: {reason}")
-        for comparison in comparisons(bench, rates):
+        for comparison in comparisons(bench, measured):
             print(comparison.line(), flush=True)
             yield comparison.outcome()
     rounds.print_summary()
+
+
+def finished_shapes(options: argparse.Namespace) -> FinishedShapes:
+    """Opens `--keep` with everything that a shape's values depend on, including this script."""
+    programs = filter(None, (options.ackmark, options.earlier, __file__))
+    places = [place and str(Path(place).resolve()) for place in (options.data, options.kafka)]
+    return FinishedShapes(options.keep, programs, [*places, options.rounds, options.seconds])
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -301,23 +356,35 @@ def main(arguments: Sequence[str]) -> int:
     add("--only", nargs="+", choices=names, default=names, metavar="SHAPE", help=", ".join(names))
     add("--rounds", type=positive, default=3)
     add("--seconds", type=positive, default=3, help="least measured time of each run")
+    add(
+        "--keep",
+        type=Path,
+        metavar="DIR",
+        help="keep each shape in which no run failed here, and skip it in later calls with the same "
+        "builds and flags, until one call has printed all shapes (default: keep nothing)",
+    )
     add_calm_seconds(parser)
     options = parser.parse_args(arguments)
     if options.earlier and not shutil.which(options.earlier):
         parser.error(f"--earlier or ACKMARK_OLD: {options.earlier} must be an executable")
     try:
+        finished = finished_shapes(options)
+        chosen = [shape for shape in SHAPES if shape.name() in options.only]
+        left = [shape for shape in chosen if not finished.find(shape.name())]
         with ExitStack() as stack:
             kafka = None
-            if options.kafka:
+            if any(KAFKA in Bench(options, shape, None).sides() for shape in left):
                 where = options.ackmark, options.kafka, options.data
                 peer = warm_kafka.started(*where, f"segment_bytes={SEGMENT_BYTES}")
                 kafka = stack.enter_context(peer)
                 Bench(options, FIRST_LOAD, kafka).warm_up_kafka(*FIRST_WARM_UP)
             # This comes last, because Kafka's growing heaps would use the warm memory up.
-            if reports_free_pages():
+            if left and reports_free_pages():
                 spare_bytes = memory_drive.available_bytes() * 2 // 3
                 stack.enter_context(warm_memory.kept(min(WARM_BYTES, spare_bytes)))
-            outcomes = list(measure(options, kafka))
+            outcomes = list(measure(options, kafka, finished))
+        if len(chosen) == len(SHAPES) and all(map(finished.find, names)):
+            finished.forget(names)
     except (OSError, subprocess.CalledProcessError) as failure:
         print(failure, file=sys.stderr)
         return 3

@@ -34,6 +34,15 @@ def add_calm_seconds(parser: argparse.ArgumentParser) -> None:
     )
 
 
+class Tally(NamedTuple):
+    """The counts of a table's rounds."""
+
+    kept: int
+    disturbed: int
+    dropped: int
+    has_checked_pauses: bool
+
+
 class Rounds:
     """Runs the comparisons of one table, and counts the rounds that the host disturbed.
 
@@ -85,6 +94,16 @@ class Rounds:
             self.disturbed += not (was_calm and is_calm)
         self.stolen_percent = steal.percent_since(first_ticks)
         return [list(results) for results in zip(*kept, strict=True)]
+
+    def tally(self) -> Tally:
+        return Tally(self.kept, self.disturbed, self.dropped, self.has_checked_pauses)
+
+    def add(self, other: Tally) -> None:
+        """Counts rounds that were run separately as a part of this table."""
+        self.kept += other.kept
+        self.disturbed += other.disturbed
+        self.dropped += other.dropped
+        self.has_checked_pauses &= other.has_checked_pauses
 
     def print_summary(self) -> None:
         """Prints the table's last line, if any round was run."""

@@ -61,7 +61,9 @@ def loop_set(mount: Path, behaviour: Behaviour) -> Iterator[None]:
 
 
 @contextmanager
-def drive(behaviour: Behaviour, gates: Gates | None = None) -> Iterator[Path]:
+def drive(
+    behaviour: Behaviour, gates: Gates | None = None, size_bytes: int = SIZE_BYTES
+) -> Iterator[Path]:
     """A loop device over a file that behaves as told."""
     processes = multiprocessing.get_context("fork")
     formatted = processes.Event()
@@ -74,7 +76,7 @@ def drive(behaviour: Behaviour, gates: Gates | None = None) -> Iterator[Path]:
         def serve() -> None:
             # It must outlive Ctrl-C, or the file system could not be unmounted.
             os.setsid()
-            Medium(SIZE_BYTES, behaviour, formatted, gates or Gates()).serve(channel)
+            Medium(size_bytes, behaviour, formatted, gates or Gates()).serve(channel)
 
         image.touch()
         options = f"fd={channel},rootmode=100600,user_id=0,group_id=0"

@@ -7,6 +7,7 @@ from rows import Rows
 from targets import Figure
 
 BEST_OTHER, KAFKA, EARLIER = "fast / best other", "fast / Kafka", "fast / earlier"
+DISK = "fast / disk"
 HEADING = re.compile(r"(?P<shape>\S+) \(.*\), MB/s: fast (?P<rate>\d+|-),.*")
 COLD = "Kafka had not warmed up"
 
@@ -30,6 +31,7 @@ def table(output: str) -> Rows:
     columns = {
         BEST_OTHER: "Over best other",
         KAFKA: "Over Kafka",
+        DISK: "Over disk",
         EARLIER: f"Over {commit[1] if commit else 'the earlier build'}",
     }
     shapes: dict[str, dict[str, object]] = {}

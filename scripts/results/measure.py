@@ -42,6 +42,8 @@ from stored import (
 # These two stay in the staging folder.
 STATUS = "exit-status"
 SURVEY_FOLDER = "survey"
+# The folder in the staging folder that holds the finished shapes of an unfinished grid.
+GRID_SHAPES = "grid-shapes"
 INTERRUPTED = 130
 RUN_BENCHMARK = (sys.executable, str(ROOT / "scripts/results/run_benchmark.py"))
 S3 = "experiments/s3"
@@ -140,7 +142,7 @@ def store_output(out: Path, command: str, text: str) -> None:
     (out / OUTPUT).write_text(f"{head}\n$ {command}\n{text}")
 
 
-def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
+def run_command(step: Step, options: argparse.Namespace, out: Path, stage: Path) -> int:
     variables = {
         "ACKMARK": str(Path(shutil.which(program()) or program()).resolve()),
         "DATA": str(options.data.resolve()),
@@ -153,6 +155,8 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
         length = "--seconds=8" if is_storage else "--milliseconds=500"
         command += plan.QUICK_GRID if step.name == plan.GRID else [length]
         command += ["--rounds=1", "--calm-seconds=0"]
+    if step.name == plan.GRID:
+        command.append(f"--keep={stage / GRID_SHAPES}")
     with tempfile.TemporaryFile("w+") as printed, chdir(ROOT):
         status = call([*RUN_BENCHMARK, *command], environ | variables, printed)
         printed.seek(0)
@@ -225,7 +229,7 @@ def measure(steps: list[Step], options: argparse.Namespace, stage: Path) -> list
                     elif step.name in (plan.SURVEY, plan.ISR_COST):
                         status = run_survey(options, out, Path(step.name).name)
                     else:
-                        status = run_command(step, options, out)
+                        status = run_command(step, options, out, stage)
                 except (NotMeasured, OSError, subprocess.CalledProcessError) as error:
                     failures.append(f"{step.name}: not measured: {error}")
                     print(failures[-1], flush=True)

@@ -20,8 +20,8 @@ VERDICT_COST = ("verdict", "tls", "flat-out")
 STREAM = ("scripts/bench_stream.py", "--only")
 SHARDS = "experiments/shards"
 GRID = "experiments/grid"
-GRID_SECONDS = 3900
-# Each of the twelve shapes may wait for a calm host, so the wait is shorter than the default.
+GRID_SECONDS = 4400
+# Each of the fifteen shapes may wait for a calm host, so the wait is shorter than the default.
 GRID_COMMAND = ("scripts/bench_grid.py", "--calm-seconds=30")
 # A quick run has only one shape, because Kafka warms up for each.
 QUICK_GRID = ("--seconds=1", "--only=fsync-3-sticky-100B-16KiB")

@@ -28,6 +28,7 @@ RunFailed, WARM_KAFKA = BENCH["RunFailed"], BENCH["warm_kafka"]
 WARMS_UP = WARM_KAFKA.Cluster.warms_up
 KAFKA = WARM_KAFKA.Cluster("127.0.0.1:1", [])
 MANY, CACHED = "fsync-500-keyed-1024B-16KiB", "page-cache-3-sticky-1024B-256KiB"
+EMULATED = "fsync-48-keyed-1024B-16KiB-emulated"
 SPEEDS = {"fast": 400, "default": 200, "other layout": 320, "Kafka": 100, "earlier": 160}
 # Returns the rate of a shape and a side in the given round, or None for the rate in SPEEDS.
 Stub = Callable[[str, str, int], Any]
@@ -40,9 +41,12 @@ class Grid(unittest.TestCase):
         quiet = {"rest": lambda _: None, "reports_free_pages": lambda: False}
         self.enterContext(patch.dict(BENCH["main"].__globals__, quiet))
         self.enterContext(patch.object(BENCH["Rounds"], "is_calm", return_value=True))
-        self.enterContext(patch.dict(os.environ, KAFKA="/jars", ACKMARK_OLD=sys.executable))
+        self.program = self.folder / "ackmark"
+        self.program.write_text("one build")
+        variables = {"KAFKA": "/jars", "ACKMARK": str(self.program), "ACKMARK_OLD": sys.executable}
+        self.enterContext(patch.dict(os.environ, variables))
         peer = contextlib.nullcontext(KAFKA)
-        self.enterContext(patch.object(WARM_KAFKA, "started", return_value=peer))
+        self.started = self.enterContext(patch.object(WARM_KAFKA, "started", return_value=peer))
         warm = patch.object(WARM_KAFKA.Cluster, "warms_up", return_value=True)
         self.warms_up = self.enterContext(warm)
         self.runs: collections.Counter[tuple[str, str]] = collections.Counter()
@@ -75,13 +79,13 @@ class Grid(unittest.TestCase):
 
     def test_each_shape_has_a_row_and_the_readme_has_the_range_with_its_load(self) -> None:
         status, output = self.run_grid(lambda *_: None)
-        self.assertEqual((status, len(list(grid.table(output)))), (0, 12))
+        self.assertEqual((status, len(list(grid.table(output)))), (0, 15))
         self.assertNotIn(sys.executable, output)
         page = self.page("docs/findings/performance.md")
         self.assertIn("`fast` reaches 1.25 to 2.00 times the maximum throughput of ackmark's", page)
-        self.assertIn("It misses 0 of 26 measured targets.\n", page)
-        self.assertIn("| Over Kafka | Over b564ec2e |\n", page)
-        self.assertIn(f"| `{CACHED}` | 400 | 2.00 (2.00-2.00) | 4.00 (4.00-4.00) | - |\n", page)
+        self.assertIn("It misses 0 of 32 measured targets.\n", page)
+        self.assertIn("| Over Kafka | Over b564ec2e | Over disk |\n", page)
+        self.assertIn(f"| `{CACHED}` | 400 | 2.00 (2.00-2.00) | 4.00 (4.00-4.00) | - | - |\n", page)
         self.assertRegex(
             self.page("README.md"),
             r"4\.00 times Kafka's .*12 shapes.* 3 to 500 partitions, records of 100 to 1024 B "
@@ -112,6 +116,51 @@ class Grid(unittest.TestCase):
         )
         self.assertIn("misses 1 of 3 measured", grid.answer(output))
 
+    def test_an_emulated_shape_is_judged_by_the_bandwidth_of_its_disk_and_needs_no_kafka(self) -> None:
+        for rate, status, judged in (40, 0, "0.96 (0.96-0.96)"), (20, 1, "0.48 (0.48-0.48) **MISSED**"):
+
+            def stub(*_: object, rate: int = rate) -> int:
+                return rate
+
+            ended, output = self.run_grid(stub, "--only", EMULATED)
+            self.assertEqual(ended, status)
+            self.assertEqual(self.row(output, EMULATED), [str(rate), "1.00 (1.00-1.00)", judged])
+        self.started.assert_not_called()
+
+    def test_an_interrupted_grid_resumes_with_the_same_table_and_then_starts_anew(self) -> None:
+        def interrupted(shape: str, *_: object) -> None:
+            if shape == EMULATED:
+                raise KeyboardInterrupt
+
+        keep = "--keep", str(self.folder / "kept")
+        whole = self.run_grid(lambda *_: None)
+        with self.assertRaises(KeyboardInterrupt):
+            self.run_grid(interrupted, *keep)
+        self.runs.clear()
+        self.started.reset_mock()
+        self.assertEqual(self.run_grid(lambda *_: None, *keep), whole)
+        self.assertEqual((self.runs[MANY, "fast"], self.runs[EMULATED, "fast"]), (0, 3))
+        self.started.assert_not_called()
+        self.run_grid(lambda *_: None, *keep)
+        self.assertEqual(self.runs[MANY, "fast"], 3)
+
+    def test_a_shape_is_measured_again_after_a_failure_or_with_another_build_or_flags(self) -> None:
+        def failing(_: str, side: str, __: int) -> None:
+            if side == "Kafka":
+                raise RunFailed("no Java")
+
+        def is_measured(stub: Stub, *flags: str) -> bool:
+            self.runs.clear()
+            self.run_grid(stub, "--keep", str(self.folder / "kept"), "--only", MANY, *flags)
+            return bool(self.runs)
+
+        self.assertTrue(is_measured(failing))
+        self.assertTrue(is_measured(lambda *_: None))
+        self.assertFalse(is_measured(lambda *_: None))
+        self.program.write_text("another build")
+        self.assertTrue(is_measured(lambda *_: None))
+        self.assertTrue(is_measured(lambda *_: None, "--rounds=2"))
+
     def test_a_failed_side_is_not_repeated_and_costs_only_its_own_ratio(self) -> None:
         def stub(shape: str, side: str, number: int) -> None:
             if shape == MANY and side in ("Kafka", "other layout") and number == 2:
@@ -122,7 +171,7 @@ class Grid(unittest.TestCase):
         self.assertIn("  Kafka failed: no broker: see PATH, at 5 MB/s\n", output.split(MANY)[1])
         expected = ["400", "not measured", "not measured", "2.50 (2.50-2.50)"]
         self.assertEqual(self.row(output, MANY), expected)
-        self.assertIn("0 of 24 measured targets. Failed runs left 2", grid.answer(output))
+        self.assertIn("0 of 30 measured targets. Failed runs left 2", grid.answer(output))
         self.assertIn("[11 shapes", self.page("README.md"))
 
     def test_a_failure_of_fast_ends_its_shape_and_a_grid_without_a_ratio_fails(self) -> None:
@@ -151,12 +200,12 @@ class Grid(unittest.TestCase):
         def stub(shape: str, side: str, _: int) -> Any:
             if (shape, side) == (MANY, "earlier"):
                 raise RunFailed("no space")
-            return 100 if side == "fast" else 200
+            return 10 if side == "fast" else 200
 
         self.warms_up.return_value = False
         self.run_grid(stub)
         section = self.page("docs/findings/performance.md").split("\n## ")[1]
-        self.assertEqual(section.count("**MISSED**"), 25)
+        self.assertEqual(section.count("**MISSED**"), 31)
         self.assertLess(len(f"## {section}".split()), 450)
 
     def run_kafka(self, status: int, stderr: str, read: int | None) -> Any:
