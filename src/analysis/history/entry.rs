@@ -368,6 +368,19 @@ mod tests {
     }
 
     #[test]
+    fn a_removed_key_separates_the_series_of_an_earlier_result_only_if_the_user_set_it() {
+        let new = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        let digest = |result: &RunResult| settings_digest(result, &result.cells[0]);
+        for (bytes, continues) in [(256 << 20, true), (4 << 20, false)] {
+            let mut earlier = new.clone();
+            earlier.workload.cluster.insert("journal_bytes".to_owned(), bytes.into());
+            earlier.workload.cluster.insert("journal_directory".to_owned(), "".into());
+            assert_eq!(digest(&earlier) == digest(&new), continues);
+            assert_eq!(comparable::obstacles(&earlier, &new), comparable::obstacles(&new, &new));
+        }
+    }
+
+    #[test]
     fn a_layout_starts_a_series_if_the_user_chose_it_and_not_if_the_preset_did() {
         let segments = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
         let digest = |result: &RunResult| settings_digest(result, &result.cells[0]);

@@ -103,11 +103,14 @@ pub(super) fn added_or_removed(earlier: &Entry, later: &Entry) -> Vec<(String, S
 /// Returns the changes from `earlier` to `later` that an upgrade of ackmark cannot explain, in the
 /// form of [`changed`].
 ///
-/// An upgrade may add settings, but changes only those that its revision of the method lists. A
-/// setting that has returned to its default is therefore the user's change.
+/// An upgrade may add or remove keys, but changes only those that its revision of the method lists.
+/// A setting that has returned to its default is therefore the user's change.
 pub(super) fn changed_by_user(earlier: &Entry, later: &Entry) -> Vec<(String, String, String)> {
-    let is_removed =
-        |key: &str| !later.workload_settings.contains_key(key) && !IMPLIED.contains_key(key);
+    let is_removed = |key: &str| {
+        !later.workload_settings.contains_key(key)
+            && !IMPLIED.contains_key(key)
+            && !added_settings::is_removed(key)
+    };
     // A part stores only the settings in which it differs from the main part, so a key that is new
     // in a known part has changed.
     let is_new_in_part = |key: &str| {

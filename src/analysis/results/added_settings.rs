@@ -30,10 +30,33 @@ const FACTORS: &str = "\
     partitions rate_per_s rate_percent record_bytes replication republish serve_followers shards \
     store_profile system upload_interval";
 
+/// The size of each shard's ring journal, which wrote every batch a second time.
+const RING_BYTES: &str = "journal_bytes";
+
+/// Returns the `cluster` keys that were added after release e2c5aed and removed after release
+/// 27354fc8, with their defaults. Stored results and histories still have them.
+fn removed() -> [(&'static str, Value); 2] {
+    [(RING_BYTES, (256 << 20).into()), ("journal_directory", "".into())]
+}
+
+/// Returns whether the setting `key` is one that only earlier releases had. The key may have a
+/// prefix that names a part or an incident.
+pub(crate) fn is_removed(key: &str) -> bool {
+    removed().iter().any(|(name, _)| key.ends_with(&format!("cluster.{name}")))
+}
+
+/// Returns whether the journals of the release that ran `workload` wrote every batch twice.
+pub(crate) fn has_ring_journals(workload: &Workload) -> bool {
+    workload.cluster.contains_key(RING_BYTES)
+}
+
 /// Returns the keys added after release e2c5aed that have their default value, and `linger_scope`
 /// whatever its value, as `table.key` or `factors.key`.
 pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<String> {
-    let Some(defaults) = defaults() else { return BTreeSet::new() };
+    let Some(mut defaults) = defaults() else { return BTreeSet::new() };
+    for (key, default) in removed() {
+        defaults["cluster"][key] = default;
+    }
     let actual = tables(workload, factors);
     let mut keys = BTreeSet::new();
     for (table, released) in

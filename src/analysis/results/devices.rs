@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub struct DeviceUse {
     /// The kernel's name of the device, or `HOST:NAME` for a device on a remote host.
     pub name: String,
-    /// The owners of the files on the device, such as `broker-1`, `controller` or `journals`.
+    /// The owners of the files on the device, such as `broker-1` or `controller`.
     pub nodes: Vec<String>,
     /// The time that the counts cover, in seconds.
     pub measured_s: f64,

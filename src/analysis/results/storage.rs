@@ -35,12 +35,12 @@ pub struct Storage {
     /// The mean number of records per sync; absent if there were no syncs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records_per_sync: Option<f64>,
-    /// The bytes that any process wrote to the data and journal devices, as the kernel counts them
-    /// after write-back. The value is absent if the devices are not known.
+    /// The bytes that any process wrote to the data devices, as the kernel counts them after
+    /// write-back. The value is absent if the devices are not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_bytes: Option<u64>,
-    /// The number of cache flushes of the data and journal devices. A FUA write needs none, and
-    /// concurrent syncs share one.
+    /// The number of cache flushes of the data devices. A FUA write needs none, and concurrent
+    /// syncs share one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_flushes: Option<u64>,
     /// The part of `device_bytes` that the byte counters in `counts` do not explain: file system
@@ -135,8 +135,7 @@ impl Storage {
             let bytes = WRITTEN.iter().filter_map(|counter| all.count(*counter));
             all.other_bytes = Some(bytes.fold(device, u64::saturating_sub));
             // The replicated bytes are estimated from the size of the sent records. The brokers'
-            // counter of payload bytes would lag, because with a journal the segments are written
-            // later.
+            // counter of payload bytes would not do, because it leaves out a journal's batches.
             let record_bytes = sent.sent_batch_bytes as f64 / sent.sent_records.max(1) as f64;
             all.device_bytes_per_replicated_byte = ratio(device, records as f64 * record_bytes);
         }

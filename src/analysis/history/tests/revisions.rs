@@ -77,6 +77,20 @@ fn an_upgrade_without_a_revision_excuses_nothing() {
 }
 
 #[test]
+fn a_key_that_an_upgrade_removed_is_not_the_users_change() {
+    for (key, expected) in [
+        ("cluster.journal_bytes", StartsBaseline),
+        ("part.large.cluster.journal_directory", StartsBaseline),
+        ("cluster.session_timeout", AwaitsAcceptance),
+    ] {
+        let mut earlier = drive(6, "5", 100.0);
+        set(&mut earlier, key, "1");
+        let upgraded = drive(6, "5", 101.0);
+        assert_eq!(job(&mut history_of(&earlier), upgraded), expected, "{key}");
+    }
+}
+
+#[test]
 fn the_users_change_awaits_acceptance_during_and_after_an_upgrade() {
     let mut lingering = drive(6, "5", 100.0);
     set(&mut lingering, "load.linger", "5ms");

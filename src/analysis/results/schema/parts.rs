@@ -125,6 +125,8 @@ mod tests {
             // The CPU model's workload is no longer shipped, as the upgrade guide says.
             texts.remove("model");
             for (name, text) in texts {
+                // This key must be deleted, as the upgrade guide says.
+                let text = text.replace("journal_bytes = \"64MiB\"\n", "");
                 let parts = Input::shipped(&name).unwrap().parts(&[]).unwrap();
                 let kept: Vec<_> = parts.iter().flat_map(cells).collect();
                 for cell in cells(&Workload::from_text(name.as_ref(), &text).unwrap()) {
