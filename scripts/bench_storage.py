@@ -258,7 +258,7 @@ def default(bench: Bench) -> Iterator[Figure]:
 
 
 def amplification(bench: Bench) -> Iterator[Figure]:
-    targets = {"segments": 1.15, "journal": 2.2}
+    targets = {"segments": 1.15, "journal": 1.15}
     for mode in bench.modes("fsync", "direct-dsync"):
         side = partial(bench.cell, "storage/amplification", durability=mode)
         sides = bench.in_turns(*(partial(side, log_layout=layout) for layout in targets))

@@ -43,9 +43,9 @@ TOPICS = {
 RECORD_BYTES = 4000
 # The rest of each broker's [log] table in the `storage-*` fixtures.
 STORAGE = {
-    1: '"fsync"\nlayout = "journal"\njournal_bytes = "4MiB"',
+    1: '"fsync"\nlayout = "journal"',
     2: '"direct"',
-    3: '"direct-dsync"\nlayout = "journal"\njournal_bytes = "4MiB"\njournal_directory = "journals"',
+    3: '"direct-dsync"\nlayout = "journal"',
 }
 # What `preset = "fast"` gives the brokers of the `fast-killed` fixture, with a retention limit.
 FAST_REPLICA = '[replica]\nfetch_pipeline = "pipelined"\nfetch_depth = 64\n'
@@ -184,7 +184,7 @@ def record_storage(program: Program, stop: str, out: Path) -> None:
     segments = folder.glob("broker-[13]/retained-*/*.log")
     value = last.split()[-1].encode()
     if stop == "killed" and any(value in segment.read_bytes() for segment in segments):
-        raise SystemExit("a checkpoint emptied a journal before the kill; record again")
+        raise SystemExit("a journal's last records were copied to segments before the kill; record again")
     if stop == "killed":
         require_stale_records(folder, 2, starts)
     (folder / "log-starts.json").write_text(json.dumps(starts))

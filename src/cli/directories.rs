@@ -64,8 +64,7 @@ pub(super) fn check_setting(key: &str, path: Option<impl AsRef<Path>>) -> Result
 
 /// Removes the data that killed runs left in `directory`, and reports each removal on standard
 /// error.
-pub(super) fn remove_leftovers(directory: impl AsRef<Path>) {
-    let directory = directory.as_ref();
+fn remove_leftovers(directory: &Path) {
     for leftover in Leftover::all_in(directory) {
         let size = megabytes(leftover.bytes() as f64);
         let what = format!("{} ({size}), left by a run that was killed", leftover.path.display());

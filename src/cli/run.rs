@@ -194,9 +194,6 @@ fn prepare(arguments: &RunArguments, parts: &mut [Workload]) -> Result<LaunchOpt
             part.cluster.zones = file.zones();
         }
         arguments.live.check(part.cluster.brokers + part.cluster.controllers)?;
-        let journals = part.cluster.journal_directory.as_ref();
-        journals.into_iter().for_each(directories::remove_leftovers);
-        directories::check_setting("cluster.journal_directory", journals)?;
         directories::prepare_out(&arguments.out, &part.name)?;
     }
     if cfg!(debug_assertions) {

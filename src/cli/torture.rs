@@ -55,8 +55,7 @@ pub struct TortureArguments {
     /// Directory for the brokers' data
     #[arg(long, value_name = "DIR", default_value = ".")]
     data: PathBuf,
-    /// Use this log layout in every round instead of varying it. The journal is then 4 MiB, so that
-    /// it wraps around in every round
+    /// Use this log layout in every round instead of varying it
     #[arg(long, value_name = "LAYOUT", value_parser = LogLayout::ALL.map(|(name, _)| name))]
     log_layout: Option<String>,
     /// The topic's retention.bytes, from 1MiB. Segments are then 1 MiB, so that some expire during
@@ -82,9 +81,7 @@ impl TortureArguments {
     /// Returns the workload file of `round`, with the preset and the storage flags applied.
     fn workload(&self, round: &Round) -> String {
         let mut keys = Vec::new();
-        if let Some(layout) = &self.log_layout {
-            keys.extend([("log_layout", layout.clone()), ("journal_bytes", "4MiB".to_owned())]);
-        }
+        keys.extend(self.log_layout.clone().map(|layout| ("log_layout", layout)));
         let has_preset = self.preset != Preset::Default;
         keys.extend(has_preset.then(|| (PRESET, self.preset.name().to_owned())));
         // With a preset, every other round gets a retention limit, so that segments are recycled.

@@ -2,7 +2,7 @@
 //! too much.
 
 use super::cells::{Block, Cell, UNPACED_BYTES_PER_S};
-use super::storage::StorageConfig;
+use super::storage::{JOURNAL_FILE_BYTES, JOURNAL_OVERHEAD_BYTES, StorageConfig};
 use super::workload::{Cluster, Pacing, Workload};
 use crate::kafka::types::{LogLayout, Preparation, SystemKind};
 
@@ -17,16 +17,17 @@ const REPLICA_BYTES: u64 = 16 << 10;
 const RESERVED_BYTES_MIN: u64 = 1 << 20;
 /// The seconds for which a segment is assumed to outlive the retention limit.
 const DELETION_DELAY_S: u64 = 2;
+/// The most bytes that a shard's journal takes beyond those that were written to it.
+const JOURNAL_AHEAD_BYTES: u64 = 3 * JOURNAL_FILE_BYTES;
 
 impl Workload {
     /// Returns the bytes that the data directory must have free for the block (the cells that share
     /// one cluster) that needs most.
     ///
-    /// This includes all replicas, the space allocated ahead of them, and any journals in that
-    /// directory. A `closed` or `max` load counts as [`UNPACED_BYTES_PER_S`] for each load
-    /// generator thread or device, whichever are more. A cell whose saturation rate is not known
-    /// yet counts as no load, so space must be checked again before each probe and once its rate is
-    /// known.
+    /// This includes all replicas, and the space allocated ahead of them and of any journals. A
+    /// `closed` or `max` load counts as [`UNPACED_BYTES_PER_S`] for each load generator thread or
+    /// device, whichever are more. A cell whose saturation rate is not known yet counts as no load,
+    /// so space must be checked again before each probe and once its rate is known.
     pub fn planned_bytes(&self) -> u64 {
         self.blocks().iter().map(|block| self.block_bytes(block)).max().unwrap_or(0)
     }
@@ -67,14 +68,22 @@ impl Workload {
             written = written.min(2 * self.load.write_bytes_max);
         }
         let segments = self.cluster.segment_bytes * logs;
-        let retained = self.cluster.retention_bytes.map_or(u64::MAX, |limit| {
+        let mut retained = self.cluster.retention_bytes.map_or(u64::MAX, |limit| {
             sum([
                 limit.saturating_mul(logs),
                 2 * segments,
                 per_second.saturating_mul(DELETION_DELAY_S),
             ])
         });
-        let ahead = match self.storage_method(cell).1 {
+        let (layout, preparation) = self.storage_method(cell);
+        if layout == LogLayout::Journal {
+            // A journal frees whole files, so it also holds expired batches: up to half as many
+            // bytes as are retained, and a fixed amount for each shard.
+            let shards = (self.cluster.brokers * cell.cluster.shards) as u64;
+            let fixed = shards * (JOURNAL_OVERHEAD_BYTES - JOURNAL_AHEAD_BYTES);
+            retained = sum([retained, retained / 2, fixed]);
+        }
+        let ahead = match preparation {
             Preparation::ZeroFill => 2 * segments,
             Preparation::Fallocate | Preparation::Recycle => {
                 written.min(segments).max(RESERVED_BYTES_MIN * logs)
@@ -89,9 +98,8 @@ impl Workload {
     fn padding_per_s(&self, cell: &Cell, rate_per_s: u64) -> u64 {
         let (layout, preparation) = self.storage_method(cell);
         let is_direct = cell.durability.is_direct() && cell.system != SystemKind::Kafka;
-        // Only direct writes and recycled files are padded. Under the journal layout, segments get
-        // few and large writes, so their padding is negligible.
-        if layout == LogLayout::Journal || !(is_direct || preparation == Preparation::Recycle) {
+        // Only direct writes, recycled files and journals are padded.
+        if !(is_direct || preparation == Preparation::Recycle || layout == LogLayout::Journal) {
             return 0;
         }
         // A batch is sent when it has lingered or is full, and may take the batches of all other
@@ -112,9 +120,9 @@ impl Workload {
         (storage.layout.under(cell.durability), storage.segment_preparation(cell.durability))
     }
 
-    /// Returns the bytes that the journals of all the run's clusters take.
+    /// Returns the bytes that the journals of all the run's clusters allocate ahead of the load.
     pub(crate) fn planned_journal_bytes(&self) -> u64 {
-        self.whole_run(|block| self.journal_bytes(block))
+        self.whole_run(|block| self.journal_ahead_bytes(block))
     }
 
     /// Returns the largest retention limit, in bytes and a multiple of the segment size, with which
@@ -158,14 +166,14 @@ impl Workload {
     }
 
     fn block_bytes(&self, block: &Block) -> u64 {
-        let journals = self.cluster.journal_directory.is_none().then(|| self.journal_bytes(block));
-        sum(block.cells.iter().map(|cell| self.planned_cell_bytes(cell)).chain(journals))
+        let cells = block.cells.iter().map(|cell| self.planned_cell_bytes(cell));
+        sum(cells.chain([self.journal_ahead_bytes(block)]))
     }
 
-    fn journal_bytes(&self, block: &Block) -> u64 {
+    fn journal_ahead_bytes(&self, block: &Block) -> u64 {
         let has_journal = |cell: &Cell| self.storage_method(cell).0 == LogLayout::Journal;
         let shards = (self.cluster.brokers * block.cluster.shards) as u64;
-        if block.cells.iter().any(has_journal) { shards * self.cluster.journal_bytes } else { 0 }
+        if block.cells.iter().any(has_journal) { shards * JOURNAL_AHEAD_BYTES } else { 0 }
     }
 }
 
@@ -219,15 +227,23 @@ mod tests {
     }
 
     #[test]
-    fn journals_count_where_they_are_used() {
-        let planned = |cluster: &str, mode: &str| {
-            let matrix = format!("log_layout = ['journal']\nshards = [2]\ndurability = ['{mode}']");
-            let workload = workload(cluster, &matrix);
-            (workload.planned_bytes() >> 28, workload.planned_journal_bytes() > 0)
+    fn a_journal_takes_what_is_written_once_or_its_bound_for_what_is_retained() {
+        let planned = |cluster: &str, layout: &str, mode: &str| {
+            let matrix = format!(
+                "log_layout = '{layout}'\nshards = 2\ndurability = '{mode}'\n[load]\nduration = '30m'"
+            );
+            workload(&format!("segment_preparation = 'growing'\n{cluster}"), &matrix)
+                .planned_bytes()
         };
-        assert_eq!(planned("", "fsync"), (6, true));
-        assert_eq!(planned("journal_directory = 'j'", "fsync"), (0, true));
-        assert_eq!(planned("", "page-cache"), (0, false));
+        // A direct mode pads its segments as a journal does.
+        let written = planned("", "segments", "direct-dsync");
+        assert_eq!(planned("", "journal", "fsync"), written + 6 * JOURNAL_AHEAD_BYTES);
+        assert_eq!(planned("", "journal", "page-cache"), planned("", "segments", "page-cache"));
+
+        let limit = "retention_bytes = '1GiB'";
+        let retained = planned(limit, "segments", "direct-dsync") - 3 * REPLICA_BYTES;
+        let bound = retained + retained / 2 + 6 * JOURNAL_OVERHEAD_BYTES;
+        assert_eq!(planned(limit, "journal", "fsync"), bound + 3 * REPLICA_BYTES);
     }
 
     #[test]

@@ -567,7 +567,7 @@ fn broker_config(cluster: &Cluster, id: i32) -> BrokerConfig {
     if let Some((route, layout)) = shape.write_path {
         (config.log.commit_route, config.storage.layout) = (route, layout);
         // Many such clusters run side by side.
-        (config.storage.journal_bytes, config.memory_bytes_max) = (4 << 20, 4 << 20);
+        config.memory_bytes_max = 4 << 20;
     }
     config
 }

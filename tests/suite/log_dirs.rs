@@ -64,7 +64,6 @@ fn any_other_folder_in_a_log_directory_is_refused() {
         "fetch-kafka",
         "bench-shard .",
         "bench-shards .",
-        "survey .. --out ../out --set journal_directory=.",
         "run --data .. --out .. --set name=logs",
     ] {
         let (status, said) = leaves_it_alone(root.path(), words);

@@ -82,7 +82,7 @@ fn workloads_fit_their_schema_and_name_it() {
 }
 
 /// Bad only by what two keys say together, or by what text stands for: beyond a schema.
-const BEYOND_A_SCHEMA: [&str; 34] = [
+const BEYOND_A_SCHEMA: [&str; 32] = [
     "backlog-too-large",
     "arrival-in-closed-mode",
     "batch-larger-than-message-max",
@@ -105,8 +105,6 @@ const BEYOND_A_SCHEMA: [&str; 34] = [
     "fault-target-unknown",
     "heartbeat-slower-than-session",
     "idempotent-without-retries",
-    "journal-directory-unused",
-    "journal-too-small",
     "min-isr-above-replication-factor",
     "rate-above-max",
     "rate-in-max-mode",

@@ -190,8 +190,6 @@ impl Arguments {
         workload.differences.admit().map_err(|refusal| Failure::usage(&refusal))?;
         workload.differences.rule().headline().iter().for_each(|sentence| say(sentence));
         workload.notes.iter().for_each(|note| say(&note.to_string()));
-        let journals = workload.cluster.journal_directory.as_ref();
-        directories::check_setting("cluster.journal_directory", journals)?;
         // The baseline executable may be a release that cannot read parts.
         let text = part::main_text(&text);
         let copy = folder.join("workload.toml");

@@ -33,15 +33,12 @@ pub fn run(arguments: &IsrCostArguments) -> Result<Exit, Failure> {
         *directory = place("DIR", directory)?;
     }
     let out = directories::for_results(&arguments.out)?;
-    let journals = job.choices.settings.get("journal_directory");
-    directories::check_setting("journal_directory", journals)?;
     if arguments.dry_run {
         directories::check_out(&out, stored::NAME)?;
         print(&run::preview(&request, &job).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
     let _heartbeat = Heartbeat::start()?;
-    journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
     let IsrCostRun { mut answer, error } =

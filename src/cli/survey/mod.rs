@@ -92,8 +92,6 @@ pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
         *directory = place("DIR", directory)?;
     }
     arguments.out = directories::for_results(&arguments.out)?;
-    let journals = request.options.settings.get("journal_directory");
-    directories::check_setting("journal_directory", journals)?;
     let has_need = request.options.need.is_some();
     if arguments.dry_run {
         directories::check_out(&arguments.out, stored::NAME)?;
@@ -102,7 +100,6 @@ pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let _heartbeat = Heartbeat::start()?;
-    journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
     let run = if has_need { verdict::run } else { survey::run };

@@ -151,7 +151,6 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         workload.notes.extend(strategy_note(&workload).map(Note::Setting));
     }
     workload.notes.extend(fetch_depth_note(&workload).map(Note::Setting));
-    check_journal_directory(&source, &raw.cluster, &workload)?;
     let reader = Reader { source: &source, prefix: "cluster.", raw: &raw.cluster };
     super::distance::check(&reader, &workload)?;
     super::distance::check_timeouts(&reader, &workload)?;
@@ -257,26 +256,6 @@ fn check_routes(
         }
     }
     Ok(())
-}
-
-fn check_journal_directory(
-    source: &Source<'_>,
-    raw: &Raw<Cluster>,
-    workload: &Workload,
-) -> Result<(), ConfigError> {
-    let is_set = workload.cluster.journal_directory.is_some();
-    let Some(written) = raw.get("journal_directory").filter(|_| is_set) else { return Ok(()) };
-    let has_journal = |cell: &crate::config::cells::Cell| {
-        cell.cluster.log_layout == crate::kafka::types::LogLayout::Journal
-    };
-    let problem = if !workload.cells().iter().any(has_journal) {
-        "has no effect without log_layout = \"journal\""
-    } else if workload.faults.iter().any(super::Fault::is_page_cache_loss) {
-        "must be empty with a page-cache-loss fault, which affects the data directory only"
-    } else {
-        return Ok(());
-    };
-    Err(source.refused("cluster.journal_directory", written.span(), written.get_ref(), problem))
 }
 
 /// Rejects the `republish` values `comprehensive` and `optimized` under `replication =

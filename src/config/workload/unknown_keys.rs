@@ -70,6 +70,12 @@ const KAFKA_NAMES: &[(&str, &str)] = &[
     ("unclean.recovery.strategy", "cluster.unclean_recovery"),
 ];
 
+/// The keys of `[cluster]` that earlier releases had, each with what to do now.
+const REMOVED: [(&str, &str); 2] = [
+    ("journal_bytes", "delete it, because a journal now grows with its data"),
+    ("journal_directory", "delete it, because a journal is now always in the data directory"),
+];
+
 /// Returns the byte position of the first unknown key in the workload `text`, and a message that
 /// names and explains it. Returns `None` if all keys are known, or the text is not TOML.
 pub(super) fn find(text: &str) -> Option<(usize, String)> {
@@ -129,6 +135,10 @@ impl KnownKeys {
     }
 
     fn problem(&self, table: &str, key: &str) -> String {
+        let bare = key.strip_prefix("cluster.").unwrap_or(key);
+        if let Some((_, advice)) = REMOVED.iter().find(|(removed, _)| *removed == bare) {
+            return format!("this key was removed; {advice}");
+        }
         let advice = self.suggestion(table, key).unwrap_or_else(|| match self.0.get(table) {
             Some(keys) if table != TOP_LEVEL && keys.len() <= LISTED_KEYS_MAX => {
                 format!("allowed here: {}", keys.join(", "))
@@ -278,6 +288,17 @@ mod tests {
             ("[[faults]]\nkind = 'kill'", "w:2:3: faults", "fault"),
         ] {
             assert_eq!(error(lines), format!("{key}: no such key; did you mean {nearest}?"));
+        }
+    }
+
+    #[test]
+    fn a_removed_key_gets_the_same_advice_in_a_file_and_in_a_flag() {
+        for (key, advice) in REMOVED {
+            let expected = format!("this key was removed; {advice}");
+            let in_file = error(&format!("[cluster]\n{key} = 'a'"));
+            assert_eq!(in_file, format!("w:3:1: cluster.{key}: {expected}"));
+            assert_eq!(problem("", key), expected);
+            assert_eq!(problem("cluster", &format!("cluster.{key}")), expected);
         }
     }
 

@@ -1,7 +1,6 @@
 //! Benchmarks the journal with synced appends to many logs, without network or replication.
 //!
-//! Segment writes and checkpoints run as in a broker. `benches/raft_engine` compares the result
-//! with `raft-engine`.
+//! Checkpoints run as in a broker. `benches/raft_engine` compares the result with `raft-engine`.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};

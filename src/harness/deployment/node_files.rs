@@ -12,7 +12,6 @@ use crate::config::storage::StorageConfig;
 use crate::kafka::types::{BrokerId, StorePlace, crc};
 
 use super::embedded::Plan;
-use super::layout;
 
 /// The controllers' loopback address. No outgoing connection uses it as its source address, so none
 /// can take a controller's port while the controller is down.
@@ -124,19 +123,9 @@ pub(super) fn broker_config(
         store_profile: plan.variant.store_profile,
         fault_control: plan.fault_control,
         alter_partition: settings.alter_partition(),
-        storage: StorageConfig {
-            journal_directory: journal_directory(plan, id),
-            ..StorageConfig::of(settings, plan.variant.log_layout)
-        },
+        storage: StorageConfig::of(settings, plan.variant.log_layout),
         ..plain
     }
-}
-
-/// Returns `RUN/CLUSTER/broker-ID` below the workload's journal directory, if the workload sets
-/// one.
-fn journal_directory(plan: &Plan<'_>, id: BrokerId) -> Option<PathBuf> {
-    let parent = plan.settings.journal_directory.as_ref()?;
-    Some(layout::mirrored(&plan.folder, parent).join(format!("broker-{id}")))
 }
 
 #[cfg(test)]

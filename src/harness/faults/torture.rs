@@ -163,11 +163,10 @@ fn storages(mode: DurabilityMode) -> Vec<(LogLayout, Preparation)> {
 }
 
 /// Returns the storage keys for the workload's `[cluster]` table. The sizes are small enough that
-/// the journal wraps around, or segments are recycled, within one round.
+/// batches expire within one round, so that the files of segments or of a journal are reused.
 fn storage_keys(layout: LogLayout, preparation: Preparation, partitions: u32) -> String {
-    let recycles = preparation == Preparation::Recycle;
+    let recycles = preparation == Preparation::Recycle || layout == LogLayout::Journal;
     let mut keys = vec![("log_layout", layout.name()), ("segment_preparation", preparation.name())];
-    keys.extend((layout == LogLayout::Journal).then_some(("journal_bytes", "4MiB")));
     keys.extend(recycles.then_some(("retention_bytes", "1MiB")));
     match recycles || partitions >= MANY_PARTITIONS {
         true => keys.extend([("segment_bytes", "1MiB"), ("message_bytes_max", "64KiB")]),

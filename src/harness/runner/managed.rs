@@ -41,7 +41,6 @@ pub(super) fn launch_of(settings: &Settings) -> &LaunchOptions {
 /// The places in which a part stores its data. Dropping this value removes them.
 pub(super) struct Places {
     objects: Option<RunObjects>,
-    _journals: Option<RunFolder>,
     folder: RunFolder,
 }
 
@@ -57,9 +56,8 @@ impl Places {
             let bytes = workload.planned_bytes();
             space::require((launch, hosts), workload, bytes).map_err(UnfitError::from)?;
         }
-        let journals = space::journal_folder(settings)?;
         let objects = RunObjects::of(workload, folder.path()).map_err(UnfitError::from)?;
-        Ok(Places { objects, _journals: journals, folder })
+        Ok(Places { objects, folder })
     }
 
     /// Deletes the part's data. Returns a warning for each place where that failed.

@@ -64,6 +64,5 @@ fn local_directories(part: &Settings) -> Vec<PathBuf> {
     if launch.hosts.is_some() {
         return Vec::new();
     }
-    let journals = part.workload.cluster.journal_directory.as_deref();
-    launch.data_dirs(&part.workload).into_iter().chain(journals).map(Path::to_owned).collect()
+    launch.data_dirs(&part.workload).into_iter().map(Path::to_owned).collect()
 }

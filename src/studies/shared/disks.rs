@@ -25,7 +25,7 @@ impl LocalDisks<'_> {
     }
 
     /// Returns one sentence for each directory, with the nodes of `workload` that it gets and its
-    /// disk, and one for the directory of the workload's journals.
+    /// disk.
     pub(crate) fn assignments(&self, workload: &Workload) -> Vec<String> {
         let slots = layout::slots(&workload.cluster, 1);
         let sentence = |(index, (directory, disk)): (usize, (&PathBuf, &DiskIdentity))| {
@@ -34,13 +34,7 @@ impl LocalDisks<'_> {
             let nodes = if nodes.is_empty() { "no node".to_owned() } else { nodes.join(", ") };
             format!("{} holds the data of {nodes}: {}.", directory.display(), disk.describe())
         };
-        let journals = workload.cluster.journal_directory.iter().filter(|path| path.is_dir());
-        let journals = journals.map(|path| {
-            let disk = DiskIdentity::of(path).describe();
-            format!("{} holds the brokers' journals: {disk}.", path.display())
-        });
-        let data = self.directories.iter().zip(&self.disks).enumerate().map(sentence);
-        data.chain(journals).collect()
+        self.directories.iter().zip(&self.disks).enumerate().map(sentence).collect()
     }
 
     /// Returns a warning if `workload` would pin a broker to another NUMA node than its disk.
@@ -138,19 +132,6 @@ mod tests {
         let named = ["broker-1", "broker-2", "broker-3"].map(|broker| text.contains(broker));
         assert_eq!(named, [true, false, false], "{text}");
         assert_eq!(local.numa_warning(&workload(false), &cores), None);
-    }
-
-    #[test]
-    fn a_plan_names_the_disk_of_the_journals() {
-        let directories = [PathBuf::from("/a/data")];
-        let local = LocalDisks { directories: &directories, disks: vec![disk("a", 0)] };
-        let mut workload = workload(false);
-        workload.cluster.journal_directory = Some(PathBuf::from("/dev/shm"));
-        assert_eq!(
-            local.assignments(&workload)[1],
-            "/dev/shm holds the brokers' journals: the file system at /dev/shm (tmpfs) has no disk \
-             that is visible from here."
-        );
     }
 
     #[test]

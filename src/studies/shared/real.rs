@@ -43,7 +43,6 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct RealMachine {
     /// The scratch folders on this machine. With remote hosts, these are not measured.
     paths: Vec<PathBuf>,
-    journal_directory: Option<PathBuf>,
     /// The guards that remove `paths` when they are dropped.
     scratch: Vec<Scratch>,
     hosts: Option<SharedHosts>,
@@ -87,7 +86,6 @@ impl RealMachine {
         let started = Instant::now();
         RealMachine {
             paths,
-            journal_directory: request.options.settings.get("journal_directory").map(PathBuf::from),
             scratch: Vec::new(),
             hosts: None,
             no_direct: None,
@@ -105,8 +103,7 @@ impl RealMachine {
         study: impl FnOnce() -> Result<T>,
     ) -> Result<(T, Option<SurveyError>)> {
         let local = self.paths.iter().map(|scratch| scratch.parent().unwrap_or(scratch).to_owned());
-        let directories: Vec<_> =
-            local.chain(self.journal_directory.clone()).filter(|_| self.hosts.is_none()).collect();
+        let directories: Vec<_> = local.filter(|_| self.hosts.is_none()).collect();
         let (outcome, crowded) =
             space_watch::stopping(&directories, interrupt, study).map_err(RunError::Thread)?;
         match (outcome, crowded.map(SurveyError::Crowded)) {
@@ -217,10 +214,9 @@ impl Machine for RealMachine {
     }
 
     fn other_work(&self, budget: Duration, stop: &AtomicBool) -> Vec<OtherWork> {
-        let local: Vec<&PathBuf> = self.paths.iter().chain(&self.journal_directory).collect();
         match &self.hosts {
             Some(shared) => remote::other_work(&shared.hosts, budget),
-            None => other_work::find(&local, budget, stop),
+            None => other_work::find(&self.paths, budget, stop),
         }
     }
 

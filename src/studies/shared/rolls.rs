@@ -10,6 +10,7 @@ use super::segments::{self, MIB};
 use super::stored::Record;
 use super::tail::{SECONDS_MAX, late_share};
 use super::workloads::Part;
+use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, Interval, RunResult};
 use crate::analysis::results::storage::{Counter, StorageMark};
 use crate::kafka::types::{DurabilityMode, LogLayout, Preparation, SystemKind};
@@ -60,7 +61,8 @@ impl Rolls {
                 || (is_fast && !record.settings.contains_key("write_back")));
         let expiring_bytes = log_bytes_per_s * dirty_s_max(&result.environment);
         let bound_s = |segment_bytes: f64| {
-            partitions * flushed_bytes(cell, is_paced, segment_bytes, expiring_bytes) / speed
+            partitions * flushed_bytes(result, cell, is_paced, segment_bytes, expiring_bytes)
+                / speed
                 + syncs_per_s.map_or(0.0, |per_s| SYNCS_PER_ROLL / per_s)
         };
         // A roll's time is recorded only to the second, so allow one second more.
@@ -166,9 +168,9 @@ pub(crate) fn stored_record_bytes(cell: &Cell) -> f64 {
     let sent = cell.repeats.first().map(|repeat| {
         repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64
     });
-    // With a journal, segments are written late and their counters lag, so never go below the
-    // compressed record size.
+    // The counters cover only segments, which get few of a journal's batches.
     counted()
+        .filter(|_| !has_journal(cell))
         .or(sent)
         .unwrap_or(0.0)
         .max(cell.factors.record_bytes as f64 / cell.compression_ratio())
@@ -176,9 +178,15 @@ pub(crate) fn stored_record_bytes(cell: &Cell) -> f64 {
 
 /// Returns the most bytes that one log writes to the disk at once when it rolls. No more than
 /// `expiring_bytes` can be dirty, because the kernel writes older pages back by itself.
-fn flushed_bytes(cell: &Cell, is_paced: bool, segment_bytes: f64, expiring_bytes: f64) -> f64 {
+fn flushed_bytes(
+    result: &RunResult,
+    cell: &Cell,
+    is_paced: bool,
+    segment_bytes: f64,
+    expiring_bytes: f64,
+) -> f64 {
     let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
-    let dirty = match (has_journal(cell), is_cached) {
+    let dirty = match (has_ring_journal(result, cell), is_cached) {
         (false, false) => 0.0,
         (false, true) if is_paced => PACED_DIRTY_BYTES,
         _ => expiring_bytes,
@@ -188,6 +196,12 @@ fn flushed_bytes(cell: &Cell, is_paced: bool, segment_bytes: f64, expiring_bytes
 
 pub(crate) fn has_journal(cell: &Cell) -> bool {
     cell.storage.as_ref().is_some_and(|storage| storage.log_layout == LogLayout::Journal.name())
+}
+
+/// Returns whether `cell` ran on the journal of an earlier release, which also wrote every batch to
+/// a segment.
+pub(crate) fn has_ring_journal(result: &RunResult, cell: &Cell) -> bool {
+    has_journal(cell) && added_settings::has_ring_journals(&result.workload)
 }
 
 pub(crate) fn is_zero_filled(cell: &Cell) -> bool {

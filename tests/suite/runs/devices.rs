@@ -58,14 +58,14 @@ fn a_missing_second_directory_is_named() {
 fn journals_in_memory_are_not_shown_to_survive_power_loss() {
     let memory = tempfile::tempdir_in("/dev/shm").unwrap();
     let workload = format!(
-        "{SHORT}{ALONE}journal_bytes = '4MiB'\njournal_directory = {:?}\n\
-         [matrix]\ndurability = 'fsync'\nlog_layout = ['segments', 'journal']\nrate = '100/s'",
-        memory.path()
+        "{SHORT}[cluster]\nbrokers = 2\nreplication_factor = 2\nlog_layout = 'journal'\n\
+         [matrix]\ndurability = 'fsync'\nrate = '100/s'"
     );
-    let cells = run(&[], &workload).result().cells;
-    assert_eq!(cells[0].power_loss_doubt.is_some(), try_flushes(&std::env::temp_dir()).is_some());
+    let result = run(&["--data", memory.path().to_str().unwrap()], &workload).result();
+    let doubt = result.cells[0].power_loss_doubt.as_deref().expect("one broker is on tmpfs");
+    // The first broker's directory is named instead if there is a doubt about it too.
     let expected = format!("{}: no flush can be counted on tmpfs", memory.path().display());
-    assert_eq!(cells[1].power_loss_doubt, Some(expected));
+    assert_eq!(doubt == expected, try_flushes(&std::env::temp_dir()).is_none(), "{doubt}");
 }
 
 #[test]

@@ -10,37 +10,33 @@ fn count(cell: &Cell, name: &str) -> u64 {
 
 #[test]
 fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
-    let journals = tempfile::tempdir().expect("a temporary folder");
-    let ended = Run::of(&format!(
+    let ended = Run::of(
         "name = 't'\n[cluster]\nsegment_bytes = '1MiB'\nmessage_bytes_max = '64KiB'\n\
-         retention_bytes = '1MiB'\njournal_bytes = '4MiB'\njournal_directory = '{}'\n\
-         [load]\nwarmup = '0s'\nduration = '1s'\nrepeats = 1\n\
+         retention_bytes = '1MiB'\n[load]\nwarmup = '0s'\nduration = '1s'\nrepeats = 1\n\
          [matrix]\ndurability = ['page-cache', 'fsync']\nlog_layout = ['journal']\n\
          rate = ['200/s']\nrecord_bytes = ['32KiB']\n",
-        journals.path().display()
-    ))
+    )
     .after("measuring the floor again", |_| {});
     assert_eq!(ended.status, Some(0), "{}", ended.errors);
-    assert_eq!(journals.path().read_dir().expect("it stays").count(), 0);
     let report = ended.report();
     assert!(report.contains("storage of all brokers"), "{report}");
     for (cell, layout) in ended.result().cells.iter().zip(["segments", "journal"]) {
         let storage = cell.storage.as_ref().expect("brokers report");
         assert_eq!(storage.log_layout, layout);
-        let path = if layout == "journal" { "overwrite" } else { "allocating" };
-        assert_eq!(storage.write_path.as_deref(), Some(path));
+        assert_eq!(storage.write_path.as_deref(), Some("allocating"));
         assert_eq!(count(cell, "records"), 3 * cell.counts.acknowledged_records, "{storage:?}");
         let replicated = 3 * cell.counts.sent_batch_bytes;
         if layout == "journal" {
-            assert!(count(cell, "journal_bytes") > replicated, "{storage:?}");
-            assert!(count(cell, "syncs") > 0 && count(cell, "checkpoints") > 0, "{storage:?}");
+            let once = replicated..replicated * 3 / 2;
+            assert!(once.contains(&count(cell, "journal_bytes")), "{storage:?}");
+            assert!(count(cell, "syncs") > 0 && count(cell, "payload_bytes") == 0, "{storage:?}");
         } else {
             assert_eq!(
                 (count(cell, "payload_bytes"), count(cell, "journal_bytes")),
                 (replicated, 0)
             );
-            assert!(count(cell, "deletions") > 0, "{storage:?}");
         }
+        assert!(count(cell, "deletions") > 0, "{storage:?}");
         assert!(storage.marks.iter().any(|mark| mark.kind == "rolls"), "{storage:?}");
         let stalls = cell.stages.iter().find(|stage| stage.name == "event_loop_stall");
         assert!(stalls.is_some_and(|stage| stage.latency.count > 0), "{:?}", cell.stages);
@@ -51,8 +47,8 @@ fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
 fn the_preset_fast_runs_many_partitions_on_a_journal_and_says_so() {
     let ended = Run::of(
         "name = 't'\n[load]\nwarmup = '0s'\nduration = '300ms'\nrepeats = 1\n\
-         [cluster]\npreset = 'fast'\nshards = 1\njournal_bytes = '8MiB'\n\
-         [matrix]\npartitions = [3, 16]\ndurability = ['fsync']\nrate = ['200/s']\n",
+         [cluster]\npreset = 'fast'\nshards = 1\n\
+         [matrix]\npartitions = [3, 4]\ndurability = ['fsync']\nrate = ['200/s']\n",
     )
     .after("measuring the floor again", |_| {});
     assert_eq!(ended.status, Some(0), "{}", ended.errors);

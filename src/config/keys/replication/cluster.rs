@@ -11,7 +11,7 @@ use super::election::ElectionConfig;
 use super::fetching::Fetching;
 use super::kafka::Properties;
 use super::preset::Preset;
-use super::storage::{Directory, PREPARATIONS, SizeLimit, TimeLimit};
+use super::storage::{PREPARATIONS, SizeLimit, TimeLimit};
 use super::zones::{RoundTrip, ZoneNames, Zones};
 use crate::config::keys::defaults;
 use crate::config::keys::rebalance::group::OffsetsTopic;
@@ -170,12 +170,6 @@ keys! {
         /// by-mode, each durability mode uses its own default. Where a journal is used, segments
         /// are never allocated ahead.
         segment_preparation: Option<Preparation> = key(None, choice(&PREPARATIONS));
-        /// An existing directory, for example on another disk, in which each broker gets a
-        /// directory for its journals until the run ends. A relative path starts at the working
-        /// directory.
-        journal_directory: Option<PathBuf> = key(None, Directory);
-        /// The size of each shard's journal.
-        journal_bytes: u64 = key(256 << 20, bytes(4 << 20..=1 << 36));
         /// The size above which each partition of the cells' topics deletes old segments
         /// (retention.bytes). With -1 nothing is deleted, unless the run would not fit on the disk;
         /// ackmark then chooses a limit and reports it.

@@ -1,6 +1,5 @@
 //! Values of the storage keys in `[cluster]`.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -17,29 +16,6 @@ pub(super) const PREPARATIONS: [(&str, Option<Preparation>); 5] = [
     ("growing", Some(Preparation::Growing)),
     ("recycle", Some(Preparation::Recycle)),
 ];
-
-/// Parses a directory, or empty text for none.
-pub(super) struct Directory;
-
-impl Values for Directory {
-    type Value = Option<PathBuf>;
-
-    fn read(&self, written: &Scalar) -> Result<Option<PathBuf>, String> {
-        units::text(written).map(|text| (!text.is_empty()).then(|| text.into()))
-    }
-
-    fn write(&self, value: &Option<PathBuf>) -> Scalar {
-        Scalar::Text(value.as_ref().map(|path| path.display().to_string()).unwrap_or_default())
-    }
-
-    fn schema(&self) -> Value {
-        json!({ "type": "string" })
-    }
-
-    fn allowed(&self) -> String {
-        "a directory; empty for the data directory".to_owned()
-    }
-}
 
 /// Parses a size, or -1 for no limit, as in Kafka.
 pub(super) struct SizeLimit;

@@ -33,7 +33,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the replicas' files are reread until they are consistent. They can lag, because
-/// retention may be deleting segments, and because a journal writes to the segments with a delay.
+/// retention may be deleting segments or a journal's files.
 const FILES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The topic settings under which records may expire.
 const RETENTION_KEYS: [&str; 2] = ["retention.bytes", "retention.ms"];

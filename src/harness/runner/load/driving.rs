@@ -146,14 +146,9 @@ impl BlockRun<'_, '_> {
 
     fn local_brokers(&self) -> Vec<LocalBroker> {
         let Some(cluster) = self.system.seen() else { return Vec::new() };
-        let journal = &self.run.settings.workload.cluster.journal_directory;
         let local = cluster.brokers().iter().filter_map(|broker| {
-            let directories = journal.iter().cloned().chain([cluster.data_dir(broker.id)]);
-            Some(LocalBroker {
-                id: broker.id,
-                pid: broker.pid()?,
-                directories: directories.collect(),
-            })
+            let data_dir = cluster.data_dir(broker.id);
+            Some(LocalBroker { id: broker.id, pid: broker.pid()?, data_dir })
         });
         local.collect()
     }

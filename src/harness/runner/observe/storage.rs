@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::analysis::results::storage::{Counter, Storage, StorageMark};
 use crate::config::cells::Cell;
 use crate::harness::machine::{DeviceCounters, DeviceFacts, write_back};
-use crate::kafka::types::{DurabilityMode, LogLayout, MonotonicTime};
+use crate::kafka::types::{DurabilityMode, MonotonicTime};
 use crate::load::client::storage::{StorageReports, storage_reports};
 use crate::load::driver::outcome::CellOutcome;
 use crate::runtime::measure::clocks::set_back;
@@ -44,8 +44,7 @@ impl BlockRun<'_, '_> {
         let earlier = earlier.map(|sample| &sample.reports);
         let reports =
             storage_reports(&self.system.access(), self.system.bootstrap(), TIMEOUT, earlier);
-        let cluster = &self.run.settings.workload.cluster;
-        let others = cluster.more_data_dirs.iter().chain(&cluster.journal_directory);
+        let others = self.run.settings.workload.cluster.more_data_dirs.iter();
         let devices = self
             .run
             .deployment
@@ -153,8 +152,7 @@ impl BlockRun<'_, '_> {
             ..Storage::default()
         };
         storage.write_path = storage.observed_write_path(has_allocated);
-        let has_journal = storage.log_layout == LogLayout::Journal.name();
-        storage.correct_overwrites(&self.run.measurements.devices.copy_on_write(has_journal));
+        storage.correct_overwrites(&self.run.measurements.devices.copy_on_write());
         let overwrites = storage.count(Counter::Overwrites);
         self.run.measurements.storage[cell.index].push(storage);
         overwrites

@@ -1,17 +1,17 @@
-//! Checks a run's disk space, sets a retention limit if needed, and creates its journal directory.
+//! Checks a run's disk space, and sets a retention limit if needed.
 
 use std::path::PathBuf;
 
 use crate::config::units::show_size;
 use crate::config::workload::{Note, Pacing, Workload};
 use crate::harness::deployment::hosts::Hosts;
+use crate::harness::machine::NotEnoughSpace;
 use crate::harness::machine::host_facts::{HostFacts, Space};
-use crate::harness::machine::{NotEnoughSpace, direct_io, require_free_space};
 
-use super::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
+use super::subject::{LaunchOptions, Subject};
 use crate::harness::runner::deploy::remote;
 use crate::harness::runner::progress::Progress;
-use crate::harness::runner::run::{RunError, Settings};
+use crate::harness::runner::run::Settings;
 
 /// The disk budget, in bytes, of a run that chooses its own retention limit. It is fixed unless
 /// space is scarce, so that runs choose the same limit and stay comparable.
@@ -117,28 +117,6 @@ pub(crate) fn with_retention(
         workload.notes.push(Note::Setting(note));
     }
     fitted
-}
-
-/// Creates the run's folder in `cluster.journal_directory`, and checks that directory's space and
-/// direct I/O. Returns `None` if no journal directory is set, or if it is the data directory.
-pub(crate) fn journal_folder(settings: &Settings) -> Result<Option<RunFolder>, RunError> {
-    let workload = &settings.workload;
-    let Some(directory) = &workload.cluster.journal_directory else { return Ok(None) };
-    let folder = match RunFolder::create(directory, &settings.run_id) {
-        Ok(folder) => Some(folder),
-        // The journal directory is the data directory, where the folder already exists.
-        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => None,
-        Err(error) => {
-            let reason = format!("cluster.journal_directory must be a writable directory: {error}");
-            let source = std::io::Error::new(error.kind(), reason);
-            return Err(RunError::DataDirectory { directory: directory.clone(), source });
-        }
-    };
-    if let Some(mode) = workload.matrix.durabilities.iter().find(|mode| mode.is_direct()) {
-        direct_io(directory).map_err(|source| UnfitError::Direct { mode: mode.name(), source })?;
-    }
-    require_free_space(directory, workload.planned_journal_bytes()).map_err(UnfitError::from)?;
-    Ok(folder)
 }
 
 #[cfg(test)]

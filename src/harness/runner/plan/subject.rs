@@ -196,11 +196,6 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
             "which copies this program only",
         ),
         (
-            workload.cluster.journal_directory.is_some(),
-            "cluster.journal_directory",
-            "which keeps all files of a node in its host's data directory",
-        ),
-        (
             !workload.cluster.more_data_dirs.is_empty(),
             "a second --data",
             "whose file lists each host's directories: data = [\"/mnt/a\", \"/mnt/b\"]",

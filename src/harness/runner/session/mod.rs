@@ -34,7 +34,7 @@ pub(crate) use super::load::slices::{Cutoff, Method};
 use super::observe::floors::RunFloors;
 use super::observe::machine::MachineUse;
 use super::plan::subject::{LaunchOptions, RunFolder, Subject, UnfitError};
-use super::plan::{engines, open_files, space};
+use super::plan::{engines, open_files};
 use super::progress::Progress;
 use super::reason::with_sources;
 use super::result::{Measurements, Origin};
@@ -93,7 +93,6 @@ pub(crate) struct Session {
     launch: LaunchOptions,
     hosts: Option<Hosts>,
     folder: RunFolder,
-    journal_folder: Option<RunFolder>,
     environment: Environment,
     measurements: Measurements,
     started: (SystemTime, Instant),
@@ -144,7 +143,6 @@ impl Session {
         Ok(Session {
             slices: Slices { method, ..Slices::default() },
             environment: Environment::capture(directory),
-            journal_folder: if hosts.is_some() { None } else { space::journal_folder(&settings)? },
             settings,
             launch,
             hosts: hosts.map(|shared| shared.hosts.clone()),
@@ -336,8 +334,7 @@ impl Repeats for Session {
     fn folders(&self) -> Vec<PathBuf> {
         let name = self.folder.path().file_name().unwrap_or_default();
         let others = self.settings.workload.cluster.more_data_dirs.iter();
-        let own = others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name));
-        own.chain(self.journal_folder.as_ref().map(|folder| folder.path().to_owned())).collect()
+        others.chain([&self.launch.data_dir]).map(|directory| directory.join(name)).collect()
     }
 
     fn result(&mut self) -> Option<RunResult> {

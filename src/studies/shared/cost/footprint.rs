@@ -4,7 +4,7 @@
 use crate::config::cells::Cell;
 use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
-use crate::kafka::types::{DurabilityMode, LogLayout, Preparation};
+use crate::kafka::types::{DurabilityMode, Preparation};
 use crate::studies::shared::workloads::BLOCK_BYTES;
 
 /// The number of segments per log that are filled with zeros ahead of use under
@@ -17,7 +17,7 @@ pub(crate) struct Footprint {
     /// rewritten block.
     padding_bytes: f64,
     pub(crate) writes_per_byte: f64,
-    /// The bytes of journals and segments that are filled with zeros regardless of the load.
+    /// The bytes of segments that are filled with zeros regardless of the load.
     pub(crate) fixed_bytes: f64,
 }
 
@@ -27,31 +27,26 @@ pub(crate) fn batch_bytes(records: f64, record_bytes: f64, batches: f64) -> f64 
     records * (record_bytes + FRAMING_BYTES) + batches.min(records) * BATCH_HEADER_BYTES
 }
 
-/// Returns how many times each byte is written. A journal, and filling segments with zeros in
-/// advance, each add one write.
-pub(crate) fn writes_per_byte(has_journal: bool, is_zero_filled: bool) -> f64 {
-    1.0 + f64::from(has_journal) + f64::from(is_zero_filled)
+/// Returns how many times each byte is written. The ring journal of an earlier release, and filling
+/// segments with zeros in advance, each add one write.
+pub(crate) fn writes_per_byte(has_ring_journal: bool, is_zero_filled: bool) -> f64 {
+    1.0 + f64::from(has_ring_journal) + f64::from(is_zero_filled)
 }
 
 impl Footprint {
-    /// Returns the footprint of a plain append-only file, without a journal or zero-fill.
+    /// Returns the footprint of a plain append-only file, without zero-fill.
     pub(crate) fn plain(mode: DurabilityMode) -> Footprint {
         let padding_bytes = if mode == DurabilityMode::PageCache { 0.0 } else { BLOCK_BYTES };
         Footprint { padding_bytes, writes_per_byte: 1.0, fixed_bytes: 0.0 }
     }
 
     pub(crate) fn of(workload: &Workload, cell: &Cell) -> Footprint {
-        let (layout, preparation) = workload.storage_method(cell);
-        let has_journal = layout == LogLayout::Journal;
+        let (_, preparation) = workload.storage_method(cell);
         let is_zero_filled = preparation == Preparation::ZeroFill;
         let mut footprint = Footprint::plain(cell.durability);
-        footprint.writes_per_byte = writes_per_byte(has_journal, is_zero_filled);
+        footprint.writes_per_byte = writes_per_byte(false, is_zero_filled);
         if preparation == Preparation::Recycle {
             footprint.padding_bytes = BLOCK_BYTES;
-        }
-        if has_journal {
-            footprint.fixed_bytes +=
-                cell.cluster.shards as f64 * workload.cluster.journal_bytes as f64;
         }
         if is_zero_filled {
             footprint.fixed_bytes +=

@@ -112,8 +112,7 @@ pub(crate) fn occupied_bytes(workload: &Workload, copies: usize, deletes_cluster
     let blocks = workload.blocks();
     let each = blocks.iter().map(|block| block.cells.iter().map(&of_cell).sum::<f64>());
     let logs = if deletes_clusters { each.fold(0.0, f64::max) } else { each.sum() };
-    let journals =
-        if cluster.journal_directory.is_none() { workload.planned_journal_bytes() } else { 0 };
+    let journals = workload.planned_journal_bytes();
     let bytes = (logs + journals as f64) * copies as f64 / f64::from(REPLICAS);
     (FILE_SYSTEM_MARGIN * bytes + FIXED_BYTES as f64) as u64
 }

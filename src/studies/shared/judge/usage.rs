@@ -7,7 +7,7 @@ use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 use crate::studies::shared::cost::writes_per_byte;
-use crate::studies::shared::rolls::{has_journal, is_zero_filled};
+use crate::studies::shared::rolls::{has_ring_journal, is_zero_filled};
 use crate::studies::shared::slices::{OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED};
 use crate::studies::shared::stored::Record;
 
@@ -90,8 +90,8 @@ pub(crate) struct Usage {
     /// Whether `drive_bytes_per_s_max` is the speed of the probes without syncs, and not a limit
     /// that the disk's counters showed for this load. Earlier releases did not store this.
     pub(crate) is_speed_unsynced: bool,
-    /// The number of times that each byte of a log is written, counting a journal, zero-fill and
-    /// the file system's own copies.
+    /// The number of times that each byte of a log is written, counting zero-fill, the file system's
+    /// own copies, and the journal of a release up to 27354fc8.
     pub(crate) writes_per_byte: f64,
     /// The bytes per second that the logs on the slowest disk received, counting all replicas and
     /// `writes_per_byte`.
@@ -157,8 +157,8 @@ impl Usage {
         let given = sent_bytes_per_s.max(
             repeat.achieved_per_s * cell.factors.record_bytes as f64 / cell.compression_ratio(),
         );
-        let writes_per_byte =
-            record.drive.amplification() * writes_per_byte(has_journal(cell), is_zero_filled(cell));
+        let writes_per_byte = record.drive.amplification()
+            * writes_per_byte(has_ring_journal(result, cell), is_zero_filled(cell));
         Usage {
             cpus,
             brokers,

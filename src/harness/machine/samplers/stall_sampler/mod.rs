@@ -83,8 +83,7 @@ impl Effort {
 pub(crate) struct LocalBroker {
     pub(crate) id: BrokerId,
     pub(crate) pid: u32,
-    /// The directories of the broker's logs and of its journal.
-    pub(crate) directories: Vec<PathBuf>,
+    pub(crate) data_dir: PathBuf,
 }
 
 /// A running stall sampler. Dropping it ends its threads.

@@ -59,7 +59,7 @@ impl Target {
 
     fn of_broker(broker: &LocalBroker) -> Target {
         let directory = format!("/proc/{}", broker.pid).into();
-        let drives = DriveSet::below(&broker.directories);
+        let drives = DriveSet::below(&[&broker.data_dir]);
         Target { broker: Some(broker.id), directory, drives, ..Target::default() }
     }
 

@@ -12,8 +12,8 @@ impl Devices {
     /// the start of the run gave one for any data directory. The doubt applies to every cell whose
     /// durability mode syncs.
     pub(super) fn trial_doubt(&self) -> Option<String> {
-        let mut data = self.volumes().filter(|(_, volume)| !volume.is_journals());
-        data.find_map(|(host, volume)| Some(located(host, volume, volume.probe.doubt.clone()?)))
+        self.volumes()
+            .find_map(|(host, volume)| Some(located(host, volume, volume.probe.doubt.clone()?)))
     }
 }
 
@@ -34,14 +34,8 @@ impl Recording {
             return None;
         }
         let cluster = &workload.cluster;
-        let in_journals = cluster.journal_directory.is_some()
-            && workload.storage_method(cell).0 == LogLayout::Journal;
-        let synced: Vec<(&Track, &Volume)> = self
-            .volumes()
-            .filter(
-                |(_, volume)| if in_journals { volume.is_journals() } else { volume.brokers > 0 },
-            )
-            .collect();
+        let synced: Vec<(&Track, &Volume)> =
+            self.volumes().filter(|(_, volume)| volume.brokers > 0).collect();
         // Each device's flush count can be checked separately only if every broker must sync every
         // record. Otherwise only the total over all devices is checked.
         let is_of_each = cell.acks == Acks::All

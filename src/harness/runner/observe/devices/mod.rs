@@ -34,10 +34,6 @@ use crate::runtime::measure::warning::{MachineFact, Severity, Warning};
 
 pub(crate) use precondition::Ballast;
 
-/// The name under which `cluster.journal_directory` appears in the list of the nodes that use a
-/// device.
-const JOURNALS: &str = "journals";
-
 /// The data directories of a run and their devices, by host. There are none for an external
 /// cluster. Dropping this value removes the folders that it created.
 #[derive(Default)]
@@ -56,7 +52,7 @@ struct Host {
     cores: Vec<Core>,
 }
 
-/// A data directory that at least one node or the journals use.
+/// A data directory that at least one node uses.
 #[derive(Clone, Default)]
 struct Volume {
     /// The directory's index in requests to its host's `Monitor`, which probes and samples the
@@ -66,12 +62,6 @@ struct Volume {
     nodes: Vec<String>,
     brokers: usize,
     probe: Directory,
-}
-
-impl Volume {
-    fn is_journals(&self) -> bool {
-        self.nodes == [JOURNALS]
-    }
 }
 
 impl Host {
@@ -110,24 +100,20 @@ impl Host {
         unused
     }
 
-    /// Describes each group of brokers that share a disk, as in `2 brokers on dm-0`. `brokers` is
-    /// the number of brokers in the cluster, all of which share the journal directory if there is
-    /// one.
-    fn shared(&self, brokers: usize) -> Vec<String> {
+    /// Describes each group of brokers that share a disk, as in `2 brokers on dm-0`.
+    fn shared(&self) -> Vec<String> {
         let mut groups = Vec::new();
         let mut rest: Vec<&Volume> =
             self.volumes.iter().filter(|volume| volume.brokers > 0).collect();
         while let Some(&first) = rest.first() {
             let group = rest.extract_if(.., |other| other.probe.overlaps(&first.probe));
-            groups.push((group.map(|volume| volume.brokers).sum::<usize>(), "brokers", first));
+            groups.push((group.map(|volume| volume.brokers).sum::<usize>(), first));
         }
-        let journals = self.volumes.iter().filter(|volume| volume.is_journals());
-        groups.extend(journals.map(|volume| (brokers, "brokers' journals", volume)));
-        let words = |(count, what, volume): (usize, &str, &Volume)| {
+        let words = |(count, volume): (usize, &Volume)| {
             let device = volume.probe.device.as_ref().map(|name| self.qualified(name));
-            format!("{count} {what} on {}", device.as_ref().unwrap_or(&volume.path))
+            format!("{count} brokers on {}", device.as_ref().unwrap_or(&volume.path))
         };
-        groups.into_iter().filter(|(count, ..)| *count > 1).map(words).collect()
+        groups.into_iter().filter(|(count, _)| *count > 1).map(words).collect()
     }
 }
 
@@ -137,8 +123,7 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     let Deployment::Managed { launch, hosts, .. } = run.deployment else { return Ok(()) };
     let workload = &run.settings.workload;
     let cluster = &workload.cluster;
-    let journals: Vec<&Path> = cluster.journal_directory.as_deref().into_iter().collect();
-    let (mut devices, mut warnings) = Devices::assigned(run.deployment, cluster, &journals)?;
+    let (mut devices, mut warnings) = Devices::assigned(run.deployment, cluster)?;
     // If the run measures floors (lower bounds on latency), those cover only one local directory.
     // With several or remote data directories, therefore time a synced write in each.
     let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
@@ -148,8 +133,7 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     if speed && hosts.is_none() {
         warnings.push(format!("the floors are those of {} only", launch.data_dir.display()));
     }
-    let shared: Vec<String> =
-        devices.hosts.iter().flat_map(|host| host.shared(cluster.brokers)).collect();
+    let shared: Vec<String> = devices.hosts.iter().flat_map(Host::shared).collect();
     let sharing = (cluster.replication_factor > 1 && !shared.is_empty()).then(|| {
         Warning::background(format!("replicas share a device: {}", shared.join(", ")))
             .describing(MachineFact::SharedDevice)
@@ -172,11 +156,7 @@ pub(crate) fn look_for_other_work(run: &mut Run<'_>) {
     let planned = ExpectedDuration::of([workload], false).time();
     let found = match hosts {
         Some(hosts) => remote::other_work(hosts, planned),
-        None => {
-            let mut directories = launch.data_dirs(workload);
-            directories.extend(workload.cluster.journal_directory.as_deref());
-            other_work::find(&directories, planned, run.stop)
-        }
+        None => other_work::find(&launch.data_dirs(workload), planned, run.stop),
     };
     for work in &found {
         run.progress.note(&work.announcement());
@@ -187,12 +167,10 @@ pub(crate) fn look_for_other_work(run: &mut Run<'_>) {
 
 impl Devices {
     /// Assigns the nodes of `cluster` to the data directories, and creates the run's folder in each
-    /// of those and of the local `journals` directories. Also returns a warning for each data
-    /// directory that gets no node.
+    /// of those. Also returns a warning for each data directory that gets no node.
     fn assigned(
         deployment: Deployment<'_>,
         cluster: &Cluster,
-        journals: &[&Path],
     ) -> Result<(Devices, Vec<String>), RunError> {
         let (mut devices, mut warnings) = (Devices::default(), Vec::new());
         let Deployment::Managed { launch, folder, hosts } = deployment else {
@@ -214,17 +192,13 @@ impl Devices {
         let mut directories = vec![launch.data_dir.as_path()];
         directories.extend(cluster.more_data_dirs.iter().map(PathBuf::as_path));
         let mut folders = vec![folder.to_owned()];
-        for directory in directories[1..].iter().chain(journals) {
+        for directory in &directories[1..] {
             folders.push(devices.make_folder(directory, folder)?);
         }
         let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
         host.cores = Topology::capture().cores;
         let slots = layout::slots(cluster, 1);
         warnings.extend(host.assign(&directories, &slots.iter().collect::<Vec<_>>()));
-        for (folder, directory) in (directories.len()..).zip(journals) {
-            let (path, nodes) = (directory.display().to_string(), vec![JOURNALS.to_owned()]);
-            host.volumes.push(Volume { folder, path, nodes, ..Volume::default() });
-        }
         devices.hosts.push(host);
         Ok((devices, warnings))
     }
@@ -254,12 +228,12 @@ impl Devices {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
     }
 
-    /// Returns the warnings about the directories that hold logs or journals. Each distinct warning
-    /// appears once, and names all the devices or directories that it concerns.
+    /// Returns the warnings about the directories that hold logs. Each distinct warning appears once,
+    /// and names all the devices or directories that it concerns.
     fn directory_warnings(&self) -> Vec<Warning> {
         let mut write_through = BTreeSet::new();
         let mut paths_of: BTreeMap<Warning, Vec<&str>> = BTreeMap::new();
-        let used = self.volumes().filter(|(_, volume)| volume.brokers > 0 || volume.is_journals());
+        let used = self.volumes().filter(|(_, volume)| volume.brokers > 0);
         for (host, volume) in used {
             let facts = &volume.probe.facts;
             let names = facts.write_through_devices.items();
@@ -278,14 +252,10 @@ impl Devices {
     }
 
     /// Returns, for each directory to which the brokers append, whether its file system is
-    /// copy-on-write. With `has_journal`, only the separate journal directory is considered, if
-    /// there is one.
-    pub(crate) fn copy_on_write(&self, has_journal: bool) -> Vec<bool> {
-        let volumes = || self.volumes().map(|(_, volume)| volume);
-        let is_apart = has_journal && volumes().any(Volume::is_journals);
-        let is_written =
-            |volume: &&Volume| if is_apart { volume.is_journals() } else { volume.brokers > 0 };
-        volumes().filter(is_written).map(|volume| volume.probe.copies_on_write).collect()
+    /// copy-on-write.
+    pub(crate) fn copy_on_write(&self) -> Vec<bool> {
+        let written = self.volumes().filter(|(_, volume)| volume.brokers > 0);
+        written.map(|(_, volume)| volume.probe.copies_on_write).collect()
     }
 
     /// Creates a folder in `directory` with the same name as the run's `first` folder.
@@ -392,8 +362,8 @@ mod tests {
 
     #[test]
     fn logical_volumes_of_one_drive_share_it() {
-        assert!(host(&[("a", &["a"]), ("b", &["b"])]).shared(2).is_empty());
+        assert!(host(&[("a", &["a"]), ("b", &["b"])]).shared().is_empty());
         let volumes = host(&[("dm-0", &["a"]), ("b", &["b"]), ("dm-1", &["c", "a"])]);
-        assert_eq!(volumes.shared(3), ["2 brokers on dm-0"]);
+        assert_eq!(volumes.shared(), ["2 brokers on dm-0"]);
     }
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -59,12 +58,9 @@ impl<'a> Ballast<'a> {
     /// Probes the directories that any part loads. Brokers get the data directories in order, so
     /// the part with the most brokers uses those of all others.
     fn devices(&self, run: &Run<'_>) -> Result<Devices, RunError> {
-        let clusters = || self.parts.iter().map(|part| &part.workload.cluster);
-        let largest = clusters().max_by_key(|cluster| cluster.brokers).expect("there is a part");
-        let journals: BTreeSet<&Path> =
-            clusters().filter_map(|cluster| cluster.journal_directory.as_deref()).collect();
-        let journals: Vec<&Path> = journals.into_iter().collect();
-        let (mut devices, _) = Devices::assigned(run.deployment, largest, &journals)?;
+        let clusters = self.parts.iter().map(|part| &part.workload.cluster);
+        let largest = clusters.max_by_key(|cluster| cluster.brokers).expect("there is a part");
+        let (mut devices, _) = Devices::assigned(run.deployment, largest)?;
         devices.probe(false, false)?;
         Ok(devices)
     }
@@ -82,8 +78,7 @@ fn write(
     let mut plans = Vec::new();
     for (index, host) in hosts.iter_mut().enumerate() {
         let mut filesystems = BTreeSet::new();
-        let loaded =
-            host.volumes.iter_mut().filter(|volume| volume.brokers > 0 || volume.is_journals());
+        let loaded = host.volumes.iter_mut().filter(|volume| volume.brokers > 0);
         for volume in loaded.filter(|volume| filesystems.insert(volume.probe.filesystem)) {
             let plan = BallastPlan::new(&volume.probe, reserved_bytes, limit_bytes)
                 .map_err(|problem| failed(volume.path.clone(), io::Error::other(problem)))?;
@@ -125,13 +120,13 @@ fn write(
     Ok(())
 }
 
-/// Returns the bytes that preconditioning must leave free: enough for the logs of two clusters,
-/// plus the journals. A cell whose rate is a percentage of the still unknown saturation rate is
-/// assumed to run at maximum throughput.
+/// Returns the bytes that preconditioning must leave free: enough for the logs of two clusters. A
+/// cell whose rate is a percentage of the still unknown saturation rate is assumed to run at maximum
+/// throughput.
 fn reserved_bytes(workload: &Workload) -> u64 {
     let mut most = workload.clone();
     for pacing in most.matrix.pacings.iter_mut().filter(|pacing| pacing.percent().is_some()) {
         *pacing = Pacing::Max;
     }
-    most.planned_bytes().saturating_mul(2).saturating_add(workload.planned_journal_bytes())
+    most.planned_bytes().saturating_mul(2)
 }

@@ -58,7 +58,7 @@ pub struct RunFloors {
 enum Files {
     /// Segment files; `None` selects the durability mode's default preparation.
     Segments(Option<Preparation>),
-    /// The journal, which is filled once and then overwritten.
+    /// The files of a journal, which are preallocated and reused like recycled segments.
     Journal,
 }
 
@@ -81,7 +81,7 @@ impl Files {
                 Preparation::Recycle => Preparation::Fallocate,
                 preparation => preparation,
             },
-            Files::Journal => Preparation::ZeroFill,
+            Files::Journal => Preparation::Fallocate,
         }
     }
 }
@@ -160,8 +160,6 @@ impl RunFloors {
         }
         let mut by_pace = Vec::new();
         for ((files, pace), modes) in settings {
-            let journals = workload.cluster.journal_directory.as_deref();
-            let directory = journals.filter(|_| files == Files::Journal).unwrap_or(directory);
             let preparation = |mode| files.preparation(mode);
             by_pace.push((files, Floors::measure(directory, pace, &modes, preparation, stop)?));
         }
@@ -309,6 +307,6 @@ mod tests {
             (settings.record_bytes, settings.rate_per_second, preparation.name())
         };
         let floors: Vec<_> = workload.cells().iter().map(floor).collect();
-        assert_eq!(floors, [(20 << 10, 896, "growing"), (1 << 10, 1_000, "zero-fill")]);
+        assert_eq!(floors, [(20 << 10, 896, "growing"), (1 << 10, 1_000, "fallocate")]);
     }
 }
