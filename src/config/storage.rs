@@ -2,11 +2,19 @@
 
 use std::path::{Path, PathBuf};
 
+use serde_json::{Value, json};
+
 use crate::config::keys::replication::cluster::Cluster;
-use crate::config::keys::table::Read;
-use crate::config::keys::units::Scalar;
+use crate::config::keys::table::{Read, key};
+use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::Values;
 use crate::kafka::types::{DurabilityMode, GroupCommit, LogLayout, Preparation, WriteBack};
+
+/// The size in bytes of each file of a journal, unless the disk is small.
+pub(crate) const JOURNAL_FILE_BYTES: u64 = 64 << 20;
+/// The bytes that a shard's journal may take in addition to 1.5 times its live batches: three files
+/// of slack, the one that takes appends, the next two, a spare one, and one that awaits a checkpoint.
+pub(crate) const JOURNAL_OVERHEAD_BYTES: u64 = 8 * JOURNAL_FILE_BYTES;
 
 /// A broker's log layout, segment preparation and journal settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,10 +25,11 @@ pub struct StorageConfig {
     /// How segment files are allocated; `None` uses [`Preparation::default_for`] the durability
     /// mode.
     pub preparation: Option<Preparation>,
-    /// The directory for the journals; `None` keeps them in the data directory.
+    /// The directory in which an earlier release kept its journals, if they have moved there since
+    /// its last start. They are replayed once and removed.
     pub journal_directory: Option<PathBuf>,
-    /// The size in bytes of the journal of each shard (a broker's event-loop thread).
-    pub journal_bytes: u64,
+    /// The size in bytes of a journal's files, which only simulations and tests change.
+    pub(crate) journal_file_bytes: u64,
     pub(crate) group_commit: GroupCommit,
     pub(crate) write_back: WriteBack,
     /// The cluster size that a broker assumes when it assigns partitions to its shards (event-loop
@@ -35,7 +44,7 @@ impl Default for StorageConfig {
             layout: LogLayout::default(),
             preparation: None,
             journal_directory: None,
-            journal_bytes: Cluster::journal_bytes().default,
+            journal_file_bytes: JOURNAL_FILE_BYTES,
             group_commit: Cluster::group_commit().default,
             write_back: Cluster::write_back().default,
             stripe_brokers: Cluster::brokers().default,
@@ -44,7 +53,7 @@ impl Default for StorageConfig {
 }
 
 impl StorageConfig {
-    /// The keys of a broker's `[log]` table that this struct holds.
+    /// The keys of a broker's `[log]` table that this struct reads. `journal_bytes` is ignored.
     pub(super) const KEYS: [&str; 7] = [
         "layout",
         "segment_preparation",
@@ -55,14 +64,13 @@ impl StorageConfig {
         "stripe_brokers",
     ];
 
-    /// Returns the storage settings of a workload's `[cluster]` table, with `layout`. The journal
-    /// directory in the result is common to all brokers, and each broker's own is a folder in it.
+    /// Returns the storage settings of a workload's `[cluster]` table, with `layout`.
     pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
         StorageConfig {
             layout,
             preparation: cluster.segment_preparation,
-            journal_directory: cluster.journal_directory.clone(),
-            journal_bytes: cluster.journal_bytes,
+            journal_directory: None,
+            journal_file_bytes: JOURNAL_FILE_BYTES,
             group_commit: cluster.group_commit,
             write_back: cluster.write_back,
             stripe_brokers: cluster.brokers,
@@ -71,24 +79,23 @@ impl StorageConfig {
 
     /// Reads the `[log]` table of a file in `folder`.
     pub(super) fn read<R: Read>(reader: &R, folder: &Path) -> Result<StorageConfig, R::Error> {
-        let directory = reader.one("journal_directory", &Cluster::journal_directory())?;
+        let directory = reader.one("journal_directory", &key(None, Directory))?;
         Ok(StorageConfig {
             layout: reader.one("layout", &Cluster::log_layout())?,
             preparation: reader.one("segment_preparation", &Cluster::segment_preparation())?,
             journal_directory: directory.map(|directory| folder.join(directory)),
-            journal_bytes: reader.one("journal_bytes", &Cluster::journal_bytes())?,
+            journal_file_bytes: JOURNAL_FILE_BYTES,
             group_commit: reader.one("group_commit", &Cluster::group_commit())?,
             write_back: reader.one("write_back", &Cluster::write_back())?,
             stripe_brokers: reader.one("stripe_brokers", &Cluster::brokers())?,
         })
     }
 
-    /// Returns every key except `journal_directory`, with its value as written in a file.
+    /// Returns every key except those of an earlier release's journal, with its value as written in a file.
     pub(super) fn written(&self) -> Vec<(&'static str, Scalar)> {
         vec![
             ("layout", Cluster::log_layout().values.write(&self.layout)),
             ("segment_preparation", Cluster::segment_preparation().values.write(&self.preparation)),
-            ("journal_bytes", Cluster::journal_bytes().values.write(&self.journal_bytes)),
             ("group_commit", Cluster::group_commit().values.write(&self.group_commit)),
             ("write_back", Cluster::write_back().values.write(&self.write_back)),
             ("stripe_brokers", Cluster::brokers().values.write(&self.stripe_brokers)),
@@ -102,5 +109,28 @@ impl StorageConfig {
             LogLayout::Journal => Preparation::Growing,
             LogLayout::Segments => self.preparation.unwrap_or(Preparation::default_for(mode)),
         }
+    }
+}
+
+/// Parses a directory, or an empty text for none.
+struct Directory;
+
+impl Values for Directory {
+    type Value = Option<PathBuf>;
+
+    fn read(&self, written: &Scalar) -> Result<Option<PathBuf>, String> {
+        units::text(written).map(|text| (!text.is_empty()).then(|| text.into()))
+    }
+
+    fn write(&self, value: &Option<PathBuf>) -> Scalar {
+        Scalar::Text(value.as_ref().map(|path| path.display().to_string()).unwrap_or_default())
+    }
+
+    fn schema(&self) -> Value {
+        json!({ "type": "string" })
+    }
+
+    fn allowed(&self) -> String {
+        "a directory".to_owned()
     }
 }

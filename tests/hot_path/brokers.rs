@@ -167,7 +167,7 @@ fn a_fetch_stream_allocates_once_per_commit() {
 /// The journal writes through a handle of its own. Only the leader also shares its log at once.
 #[test]
 fn the_journal_allocates_once_per_commit() {
-    let settings = "[log]\ndurability = 'fsync'\nlayout = 'journal'\njournal_bytes = '16MiB'";
+    let settings = "[log]\ndurability = 'fsync'\nlayout = 'journal'";
     assert_at_most(&allocations(1, 1, settings), &[1.1, 1.1, 2.1]);
 }
 

@@ -26,7 +26,7 @@ const VERSION: i16 = 12;
 /// Counts are divided by this and rounded down, which leaves room for heartbeats and timers.
 const ROUNDS: u64 = 100;
 const PAGE_CACHE: &str = "durability = 'page-cache'";
-const JOURNAL: &str = "durability = 'fsync'\nlayout = 'journal'\njournal_bytes = '16MiB'";
+const JOURNAL: &str = "durability = 'fsync'\nlayout = 'journal'";
 
 struct Case {
     shards: usize,

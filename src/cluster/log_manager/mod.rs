@@ -70,7 +70,7 @@ impl LogManager {
         open: OpenReplicas,
         warn: Warn,
     ) -> LogManager {
-        let (stored, unserved) = (StoredLogs::new(&config.data_dir, warn), BTreeSet::new());
+        let stored = StoredLogs::new(&config.data_dir, storage.journals.clone(), warn);
         LogManager {
             config,
             storage,
@@ -79,7 +79,7 @@ impl LogManager {
             is_unverified: false,
             expected_epoch: LeaderEpoch(i32::MAX),
             open,
-            unserved,
+            unserved: BTreeSet::new(),
             retry_at: None,
             warn,
         }
@@ -310,7 +310,8 @@ impl LogManager {
         io: &mut dyn Io,
     ) -> Result<(), StorageError> {
         self.stored.retire_if_superseded(id)?;
-        self.storage.delete_log(id, &mut log.log, io)
+        self.storage.delete_log(&mut log.log, io);
+        Ok(())
     }
 
     pub(crate) fn stored_logs(
@@ -324,6 +325,9 @@ impl LogManager {
         self.forget_unserved(id);
         if self.stored.is_postponed(id) {
             return Ok(());
+        }
+        if self.is_superseded(id) && self.storage.awaits_space() {
+            return self.set_stored_log_aside(id);
         }
         self.stored.retire_if_superseded(id)?;
         self.storage.forget_log(id);
@@ -386,15 +390,15 @@ impl LogManager {
             })
         });
         let mut vouched: Vec<_> = vouched.collect();
-        // If the broker started on a full disk and has opened no log since, the journal (the
-        // shard's shared write-ahead log) is still not replayed. Replay it now, because the next
+        // If the broker started on a full disk and has opened no log since, an earlier release's
+        // ring is still not replayed. Replay it now, because the next
         // process would not know which logs this one has deleted.
         match self.finish_start(io.now()) {
             Err(error) if capacity::remedy(&error).is_some() => self.open.add_unserved(),
             started => vouched.extend(started.err().map(Err)),
         }
-        // Close the journal only if nothing has failed so far. Otherwise it keeps its entries, and
-        // the next start replays them.
+        // Close the journal only if nothing has failed so far. Otherwise the next start replays
+        // its last entries.
         if vouched.iter().all(Result::is_ok) {
             vouched.extend(self.storage.close(io).err().map(Err));
         }

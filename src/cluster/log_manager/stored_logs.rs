@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use super::Warn;
 use super::superseded::{self, SupersededLogs};
 use crate::cluster::shard::HostError;
-use crate::cluster::storage::{self, StorageError};
+use crate::cluster::storage::{self, Journals, StorageError};
 use crate::kafka::types::{Offset, PartitionId, TopicPartition};
 
 /// The subdirectory for the logs of replicas that the controllers do not know. Each log in it is
@@ -24,6 +24,7 @@ const ADDED_PREFIX: &str = "replica-added-at.";
 /// not open.
 pub(super) struct StoredLogs {
     data_dir: PathBuf,
+    journals: Journals,
     directories: BTreeMap<TopicPartition, PathBuf>,
     /// The directories of replicas that the controllers do not know, which a full disk kept from
     /// being moved to `stray/`.
@@ -39,9 +40,10 @@ pub(super) struct StoredLogs {
 }
 
 impl StoredLogs {
-    pub(super) fn new(data_dir: &Path, warn: Warn) -> StoredLogs {
+    pub(super) fn new(data_dir: &Path, journals: Journals, warn: Warn) -> StoredLogs {
         StoredLogs {
             data_dir: data_dir.to_owned(),
+            journals,
             directories: BTreeMap::new(),
             postponed: BTreeMap::new(),
             has_strays: data_dir.join(STRAY_DIRECTORY).is_dir(),
@@ -204,8 +206,7 @@ impl StoredLogs {
     fn retire(&self, id: TopicPartition, directory: &Path) -> io::Result<()> {
         fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
         let retired = self.retired_path(id)?;
-        storage::move_log(directory, &retired)?;
-        storage::release_reservations(&retired);
+        self.move_to_strays(directory, &retired)?;
         (self.warn)(format_args!(
             "{}: moved to {}, which may hold the only copy of a record",
             directory.display(),
@@ -224,7 +225,7 @@ impl StoredLogs {
 
     pub(super) fn delete(&mut self, id: TopicPartition) -> Result<(), HostError> {
         let Some(directory) = self.directories.remove(&id) else { return Ok(()) };
-        storage::remove_log(&directory)?;
+        self.journals.remove_log(&directory)?;
         (self.warn)(format_args!(
             "{}: removed, as topic {} was deleted or the replica was reassigned",
             directory.display(),
@@ -284,8 +285,7 @@ impl StoredLogs {
         }
         fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY))?;
         self.retire_stray(id)?;
-        storage::move_log(directory, &stray)?;
-        storage::release_reservations(&stray);
+        self.move_to_strays(directory, &stray)?;
         self.directories.remove(&id);
         (self.warn)(format_args!(
             "{}: the controllers do not know this replica of topic {}; moved to {}, which can be \
@@ -294,6 +294,17 @@ impl StoredLogs {
             id.topic,
             stray.display()
         ));
+        Ok(())
+    }
+
+    /// Moves the log in `directory` to `to`, together with the batches that a journal has of it.
+    fn move_to_strays(&self, directory: &Path, to: &Path) -> io::Result<()> {
+        self.journals.detach(directory).map_err(|error| match error {
+            StorageError::Io { source, .. } => source,
+            other => io::Error::other(other),
+        })?;
+        storage::move_log(directory, to)?;
+        storage::release_reservations(to);
         Ok(())
     }
 

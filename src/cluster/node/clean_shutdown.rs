@@ -22,7 +22,7 @@ use crate::kafka::types::{
     BrokerEpoch, Format, LeaderEpoch, Offset, PartitionId, StoredFile, TopicId, TopicPartition,
 };
 
-pub(super) const FILE_NAME: &str = ".kafka_cleanshutdown";
+pub(super) const FILE_NAME: &str = storage::CLEAN_STOP_FILE;
 const VERSION: u32 = 1;
 const FORMAT: Format = Format { name: "clean shutdown marker", newest: VERSION };
 

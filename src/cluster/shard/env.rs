@@ -11,7 +11,7 @@ use super::error::HostError;
 use super::isr_watch::IsrEvents;
 use super::message::{Message, ShardId};
 use crate::cluster::object_storage;
-use crate::cluster::storage::{Contents, SegmentSummary, StorageError};
+use crate::cluster::storage::{Contents, FinishedRead, SegmentSummary, StorageError};
 use crate::kafka::protocol::broker::VouchedLog;
 use crate::kafka::protocol::controller::Resources;
 use crate::kafka::protocol::metadata::{ClusterMetadata, Record};
@@ -138,6 +138,12 @@ pub trait ShardEnv {
         io: &mut dyn Io,
         ready: &mut Vec<TopicPartition>,
     ) -> Result<(), StorageError>;
+
+    /// Takes the result of a log's disk read that ran on a background thread, and for which no
+    /// event arrives.
+    fn take_read(&mut self) -> Option<FinishedRead> {
+        None
+    }
 
     /// Begins deleting a replica's log, after which a new log of the same name may be opened.
     /// [`Log::delete`] follows once the old log has no operation in flight.

@@ -294,6 +294,9 @@ impl<P: ShardEnv> Host<P> {
         if self.stopping.has_closed() {
             return;
         }
+        while let Some((operation, result)) = self.env.take_read() {
+            self.on_event(io, Event::Read { operation, result });
+        }
         self.shard.now = io.now();
         self.is_in_batch = false;
         self.resume_waiting(io);

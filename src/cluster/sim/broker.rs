@@ -21,7 +21,7 @@ use crate::cluster::object_storage;
 use crate::cluster::shard::{
     self, ControllerLink, Host, HostError, Message, Opened, ShardEnv, ShardId,
 };
-use crate::cluster::storage::StorageError;
+use crate::cluster::storage::{FinishedRead, StorageError};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::broker::{EarlierRun, VouchedLog};
 use crate::kafka::protocol::metadata::{ClusterMetadata, DirectoryId, IncarnationId, Record};
@@ -206,6 +206,10 @@ impl ShardEnv for SimEnv {
         ready: &mut Vec<TopicPartition>,
     ) -> Result<(), StorageError> {
         self.stored.as_mut().map_or(Ok(()), |stored| stored.logs.commit(io, ready))
+    }
+
+    fn take_read(&mut self) -> Option<FinishedRead> {
+        self.stored.as_ref()?.logs.shard_storage().take_read()
     }
 
     fn begin_delete(

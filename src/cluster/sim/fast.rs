@@ -17,7 +17,8 @@ pub(super) fn apply(random: &mut Random, options: &mut Options, has_storage: boo
     // Some runs use a `replica.fetch_depth` of 2 instead of the preset's, at which the bytes in
     // flight to a follower would seldom reach their limit.
     broker.replica_fetch_depth = random.pick(&[2, cluster.fetch_depth]);
-    broker.storage = StorageConfig { journal_bytes: broker.storage.journal_bytes, ..fast };
+    broker.storage =
+        StorageConfig { journal_file_bytes: broker.storage.journal_file_bytes, ..fast };
     // Set a retention limit, because only deleted segments are recycled.
     if has_storage && matches!(options.clients.retention, Limits { bytes: None, ms: None }) {
         options.clients.retention.bytes = Some(2 * broker.log.segment_bytes);

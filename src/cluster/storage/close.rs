@@ -1,6 +1,6 @@
 //! Closes logs cleanly, so that the next start need not scan them.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 
 use crate::kafka::types::{Preparation, StoredFile};
@@ -16,6 +16,9 @@ use super::{DiskFaults, PartitionLog, StorageError};
 /// The name of a log's clean shutdown marker, which holds the log end offset at the close. The next
 /// process removes it before its first write.
 pub(super) const CLEAN_SHUTDOWN_FILE: &str = "clean-shutdown";
+/// The name of the broker's clean shutdown marker in the data directory, which describes the files
+/// of all logs.
+pub(crate) const CLEAN_STOP_FILE: &str = ".kafka_cleanshutdown";
 /// The most logs that [`close_all`] closes in parallel. Each needs one more file descriptor
 /// meanwhile, which a broker near its open-file limit must still have.
 const CLOSING_THREADS_MAX: usize = 16;
@@ -58,10 +61,15 @@ impl PartitionLog {
 
     /// Does the blocking part of closing the log: finishes background tasks, syncs the log,
     /// and writes its clean shutdown marker.
-    fn settle(&mut self) -> Result<Vec<StoredFile>, StorageError> {
+    pub(super) fn settle(&mut self) -> Result<Vec<StoredFile>, StorageError> {
         if !self.has_files() {
             self.health.close();
             return Ok(Vec::new());
+        }
+        if let Some(home) = self.journaled.as_ref().map(|log| Arc::clone(&log.home)) {
+            let finished = self.finish_background();
+            self.health.close();
+            return finished.and_then(|()| home.close());
         }
         let stored = self.finish_background().and_then(|()| self.checkpoint(true));
         let settled = stored.and_then(|()| self.mark_clean());

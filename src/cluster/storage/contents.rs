@@ -8,7 +8,7 @@ use super::StorageError;
 
 /// The state that follows from a log's batches (end offset, leader epochs and producer state),
 /// updated at each append and truncation.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Contents {
     /// The offset that the next record gets.
     pub log_end_offset: Offset,
@@ -70,6 +70,12 @@ impl Contents {
         self.epochs.retain(|(_, start)| *start < end);
         self.producers.truncate(end);
         self.log_end_offset = end;
+    }
+
+    /// Forgets the leader epochs before the one that covers the batch at `first`.
+    pub(super) fn forget_epochs_below(&mut self, first: Offset) {
+        let started = self.epochs.partition_point(|(_, start)| *start <= first);
+        self.epochs.drain(..started.saturating_sub(1));
     }
 
     fn latest_epoch(&self) -> Option<LeaderEpoch> {

@@ -1,13 +1,13 @@
 //! Cuts a log: truncates it after a leader change, or restarts it empty at another offset.
 //!
 //! Readers see the cut at once. The files follow in the background, once the writes in flight have
-//! completed or the journal holds the change, and no later batch reaches them before that. Until
-//! then [`PartitionLog::has_pending_cut`] is true, and the replica acknowledges nothing.
+//! completed, and no later batch reaches them before that. A journaled log writes an entry instead.
+//! Until then [`PartitionLog::has_pending_cut`] is true, and the replica acknowledges nothing.
 
 use super::background::Gate;
 use super::background::tasks::{Task, Truncation};
 use super::contents::Contents;
-use super::journal::Change;
+use super::journal::format::Change;
 use super::memory::tail_chunk::LogPosition;
 use super::segment::{Handle, Sealing, Segment, find_batch};
 use super::{PartitionLog, StorageError};
@@ -47,14 +47,14 @@ impl PartitionLog {
         if to < self.log_start_offset() {
             return self.restart_at(to);
         }
-        self.write_behind();
+        if self.journaled.is_some() {
+            self.truncate_journaled(to);
+            return Ok(());
+        }
         let found = self.boundary(to).map_err(|error| self.health.fail(error))?;
         // If the byte position of `to` is not known yet, appends continue in a new segment.
         let place = found.unwrap_or(LogPosition { segment: to, position: 0, offset: to });
-        self.cuts += 1;
-        self.writes.cut(place, self.segments.spec.block_bytes);
-        self.contents.truncate(place.offset);
-        self.start_offset = self.start_offset.min(place.offset);
+        self.cut_memory(place);
 
         let segments = &mut self.segments;
         let removed = segments.remove(segments.holding(place.offset) + 1..);
@@ -80,7 +80,15 @@ impl PartitionLog {
         let (is_position_known, issued_offset) =
             (found.is_some(), self.writes.tail.issued_offset());
         let cut = Truncation { kept, is_position_known, written_end, issued_offset, removed };
-        self.change_files(Change::Truncate(place.offset), Task::Truncate(Box::new(cut)))
+        self.change_files(Task::Truncate(Box::new(cut)))
+    }
+
+    /// Makes the log end at `place` for its readers and its next append.
+    pub(super) fn cut_memory(&mut self, place: LogPosition) {
+        self.cuts += 1;
+        self.writes.cut(place, self.segments.spec.block_bytes);
+        self.contents.truncate(place.offset);
+        self.start_offset = self.start_offset.min(place.offset);
     }
 
     /// Returns where the batch that contains `to` begins, or `None` if finding it would block a
@@ -106,11 +114,9 @@ impl PartitionLog {
 
     pub(super) fn restart_at(&mut self, at: Offset) -> Result<(), StorageError> {
         self.health.check()?;
-        if self.journaled.is_some() {
-            // The log needs files, so that recovery finds the new start offset even after a journal
-            // checkpoint has dropped the entry for this restart.
+        if self.journaled.is_some() || self.is_copy {
+            // The log needs files, so that recovery finds the new start offset.
             self.make_files()?;
-            self.write_behind();
         }
         self.cuts += 1;
         self.contents = Contents::starting_at(at);
@@ -124,18 +130,15 @@ impl PartitionLog {
             return Ok(());
         }
         self.segments.begin(at);
-        self.change_files(Change::Restart(at), Task::Restart(at))
+        if self.journaled.is_some() {
+            self.journal_change(Change::Restart(at));
+            return Ok(());
+        }
+        self.change_files(Task::Restart(at))
     }
 
-    fn change_files(&mut self, change: Change, task: Task) -> Result<(), StorageError> {
-        let gate = match &mut self.journaled {
-            Some(journaled) => {
-                journaled.record(change, &self.writes.tail);
-                Gate::JournalEntry
-            }
-            None => Gate::Writes,
-        };
-        self.segments.background.push_barrier(gate, task);
+    fn change_files(&mut self, task: Task) -> Result<(), StorageError> {
+        self.segments.background.push_barrier(Gate::Writes, task);
         self.confirm_changes();
         self.segments.background.wake();
         self.poll_background()

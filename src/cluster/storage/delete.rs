@@ -35,7 +35,7 @@ impl PartitionLog {
 }
 
 /// Removes the log in `directory`, if there is one. A crash leaves either the whole log or none.
-pub(crate) fn remove_log(directory: &Path) -> Result<(), StorageError> {
+pub(super) fn remove_log(directory: &Path) -> Result<(), StorageError> {
     let renamed = rename_deleted(directory)?;
     device::sync_parent(directory)?;
     remove_directory(&renamed)

@@ -1,26 +1,24 @@
-//! The write path of a log under the journal layout. Appends become durable in the shard's journal,
-//! a write-ahead log that all its partitions share. The log's own files follow in large background
-//! writes, and are synced only after a segment has rolled and at journal checkpoints.
+//! A log under the journal layout, whose batches and changes are entries in its shard's journal.
 //!
-//! An append may reach the files before the journal, but a truncation or restart reaches them only
-//! after the journal holds it. Replay relies on that order.
+//! The log's segments are only ranges of offsets here, by which retention deletes. Rolls, cuts and
+//! retention therefore change memory and write an entry, and touch no file of the log.
 
 use std::collections::VecDeque;
-use std::path::Path;
+use std::sync::Arc;
 
-use super::background::Gate;
-use super::background::tasks::Task;
-use super::journal::{Change, Entry, Journal};
-use super::memory::tail::Tail;
-use super::memory::tail_chunk::GroupBytes;
-use super::{PartitionLog, StorageError};
+use super::background::tasks::Confirmed;
+use super::journal::Journal;
+use super::journal::catalog::{LogState, bytes_below};
+use super::journal::format::{Change, Entry};
+use super::journal::home::{Found, Home};
+use super::journal::reading::Reader;
+use super::memory::tail_chunk::LogPosition;
+use super::open::LogOptions;
+use super::recovery::Recovered;
+use super::segment::{Handle, Segment};
+use super::{PartitionLog, Recovery, StorageError};
 use crate::kafka::types::Offset;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
-
-/// Under the journal layout, appends are written to their segment in the background once this many
-/// bytes have accumulated. Larger writes would delay the journal's writes on the same device for
-/// longer.
-const WRITE_BEHIND_BYTES: usize = 512 << 10;
 
 /// Batches that become durable with the journal group (one write of the journal) numbered
 /// `sequence`.
@@ -33,123 +31,156 @@ struct Commit {
 
 #[derive(Debug)]
 pub(super) struct Journaled {
-    /// The name of the log's directory, which identifies the log in journal entries.
-    pub(super) name: String,
-    /// The truncations, restarts and other changes that are not in the journal yet. They precede
-    /// the batches from `journaled_offset` on.
+    pub(super) reader: Reader,
+    pub(super) home: Arc<Home>,
+    /// The payload of the log's first entry, if the log had segments before it had a journal.
+    adoption: Option<Vec<u8>>,
+    /// The changes that are not in the journal yet. They precede the batches from
+    /// `journaled_offset` on.
     changes: Vec<Change>,
+    /// Whether a cut or a new log start offset is not in the journal yet. The other changes can
+    /// wait for the log's next entry.
+    is_changed: bool,
     journaled_offset: Offset,
     commits: VecDeque<Commit>,
-    /// The log start offset that is durable in the journal.
-    pub(super) start_offset: Offset,
-    /// Later log start offsets that are not durable yet, each with the sequence number of the
-    /// journal write that carries it.
-    pending_starts: VecDeque<(u64, Offset)>,
+    /// The cuts and log start offsets that are not durable yet, each with the sequence number of
+    /// the journal write that completes them.
+    unconfirmed: VecDeque<(u64, Confirmed)>,
     pub(super) undurable_bytes: usize,
-    /// The bytes appended since the last write to a segment was queued.
-    unwritten_bytes: usize,
-    /// The end offsets of the queued segment writes.
-    file_writes: VecDeque<Offset>,
-    /// The offset below which all batches can be read from the segment files.
-    pub(super) written_offset: Offset,
-    /// Whether a sync of the log's files is queued for a journal checkpoint, which frees the
-    /// journal's space.
-    pub(super) is_syncing: bool,
 }
 
 impl Journaled {
-    pub(super) fn new(directory: &Path, start_offset: Offset, end: Offset) -> Journaled {
+    fn new(reader: &Reader, home: Arc<Home>, end: Offset) -> Journaled {
         Journaled {
-            name: directory.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            reader: reader.clone(),
+            home,
+            adoption: None,
             changes: Vec::new(),
+            is_changed: false,
             journaled_offset: end,
             commits: VecDeque::new(),
-            start_offset,
-            pending_starts: VecDeque::new(),
+            unconfirmed: VecDeque::new(),
             undurable_bytes: 0,
-            unwritten_bytes: 0,
-            file_writes: VecDeque::new(),
-            written_offset: end,
-            is_syncing: false,
         }
     }
 
-    pub(super) fn appended(&mut self, bytes: usize) {
-        self.undurable_bytes += bytes;
-        self.unwritten_bytes += bytes;
+    /// Returns whether a cut or a new log start offset is not durable yet.
+    pub(super) fn has_pending_change(&self) -> bool {
+        self.is_changed || !self.unconfirmed.is_empty()
+    }
+}
+
+impl LogOptions<'_> {
+    /// Creates an empty journaled log without touching the disk.
+    pub(super) fn new_journaled(self, reader: &Reader) -> PartitionLog {
+        let home = Home::new(reader.store.new_log_id(), self.directory, self.topic_id);
+        let mut log = self.without_files();
+        log.journaled = Some(Box::new(Journaled::new(reader, home, Offset::ZERO)));
+        log
     }
 
-    pub(super) fn file_written(&mut self) {
-        debug_assert!(
-            !self.file_writes.is_empty(),
-            "every segment write has its end offset queued"
-        );
-        self.written_offset = self.file_writes.pop_front().unwrap_or(self.written_offset);
-    }
-
-    /// Queues `change` for the journal. The log's batches in memory, `tail`, already reflect it.
-    /// After a truncation or restart, the offsets of writes in flight are adjusted so that their
-    /// completions cannot pass the new log end.
-    pub(super) fn record(&mut self, change: Change, tail: &Tail) {
-        self.changes.push(change);
-        let offsets = (self.commits.iter_mut().map(|commit| &mut commit.end_offset))
-            .chain(&mut self.file_writes)
-            .chain([&mut self.journaled_offset, &mut self.written_offset]);
-        match change {
-            Change::Truncate(to) => offsets.for_each(|offset| *offset = to.min(*offset)),
-            Change::Restart(at) => offsets.for_each(|offset| *offset = at),
-            Change::Append | Change::LogStart(_) | Change::Delete => return,
+    /// Opens a journaled log. Blocks only if its directory exists.
+    pub(super) fn open_journaled(
+        self,
+        reader: &Reader,
+    ) -> Result<(PartitionLog, Recovery), StorageError> {
+        let directory = self.directory;
+        if !directory.try_exists().map_err(StorageError::io("look for the directory", directory))? {
+            return Ok((self.new_journaled(reader), Recovery::of_nothing()));
         }
-        let waiting = tail.batches_from(self.journaled_offset).map(|(batch, _)| batch.len());
-        self.undurable_bytes = waiting.chain(self.commits.iter().map(|commit| commit.bytes)).sum();
+        let Found { home, state, copied, mut report, lone_epoch, adoption } =
+            Home::open(&reader.store, directory, self.topic_id)?;
+        let copied = copied.filter(|_| state.has_copies());
+        let LogState { start, copied_end, contents, segments, .. } = state;
+        let end = contents.log_end_offset;
+        let segment = |base_offset| Segment::new(directory, base_offset, Handle::Closed);
+        let mut list = Vec::new();
+        for logical in segments {
+            let mut segment = segment(logical.base_offset);
+            segment.end_position = logical.bytes;
+            segment.largest_timestamp_ms = logical.largest_timestamp_ms;
+            list.push(segment);
+        }
+        if list.is_empty() {
+            list.push(segment(end));
+        }
+        let recovered = Recovered {
+            segments: list,
+            epochs: contents.epochs,
+            lone_epoch,
+            producers: contents.producers,
+            start_offset: start,
+            report,
+            ..Recovered::empty(directory)
+        };
+        let mut log = self.assemble(recovered, true);
+        let active = log.segments.active();
+        let (segment, position) = (active.base_offset, active.end_position);
+        log.writes.begin_at(LogPosition { segment, position, offset: end });
+        log.journaled = Some(Box::new(Journaled { adoption, ..Journaled::new(reader, home, end) }));
+        // Damaged segment files may lack batches that were copied to them.
+        if let Some(copied) = copied {
+            if copied.end < copied_end {
+                let before = log.stored_bytes();
+                log.truncate_to(copied.end)?;
+                report.truncated_bytes = (before - log.stored_bytes()).max(1);
+                report.log_end_offset = log.log_end_offset();
+            }
+            log.expire_below(copied.start.min(log.log_end_offset()));
+        }
+        Ok((log, report))
     }
 }
 
 impl PartitionLog {
     /// Appends the log's new changes and batches to `journal`. Returns the sequence number of the
     /// last journal write that carries any of them.
-    pub(super) fn append_to_journal(
-        &mut self,
-        journal: &mut Journal,
-    ) -> Result<Option<u64>, StorageError> {
-        let Some(log) = self.journaled.as_deref_mut() else { return Ok(None) };
-        let (topic_id, name) = (self.topic_id, log.name.as_str());
-        let mut last = None;
-        for change in log.changes.drain(..) {
-            let sequence = journal.append(&Entry { topic_id, name, change, batch: &[] })?;
-            if let Change::LogStart(start) | Change::Restart(start) = change {
-                log.pending_starts.push_back((sequence, start));
-            }
-            last = Some(sequence);
-        }
-        if let Some(sequence) = last {
-            self.segments.background.journaled(sequence);
-        }
+    pub(super) fn append_to_journal(&mut self, journal: &mut Journal) -> Option<u64> {
+        let log = self.journaled.as_deref_mut()?;
         let (from, end) = (log.journaled_offset, self.contents.log_end_offset);
-        if from == end {
-            return Ok(last);
+        // No entry precedes the log's directory, without which a recovery would drop it.
+        let is_blocked = self.segments.background.blocks_writes();
+        self.writes.waiter.set(is_blocked && from < end);
+        if is_blocked || (from == end && !log.is_changed) {
+            return None;
+        }
+        self.writes.promise = None;
+        let (id, mut sequence) = (log.home.id, 0);
+        let mut append =
+            |change, payload: &[u8]| journal.append(&Entry { log: id, change, payload });
+        if let Some(state) = log.adoption.take() {
+            append(Change::Adopt, &state);
+        }
+        for change in log.changes.drain(..) {
+            append(change, &[]);
         }
         debug_assert!(
-            (self.writes.tail.start_offset()..end).contains(&from),
+            self.writes.tail.start_offset() <= from,
             "batches stay in memory until the journal has them"
         );
+        let (segments, mut base_offset) = (&self.segments, from);
         for (batch, end_offset) in self.writes.tail.batches_from(from) {
-            let sequence =
-                journal.append(&Entry { topic_id, name, change: Change::Append, batch })?;
+            let begins_segment =
+                segments.list[segments.holding(base_offset)].base_offset == base_offset;
+            sequence = append(Change::Append { begins_segment }, batch);
             log.commits.push_back(Commit { sequence, end_offset, bytes: batch.len() });
-            last = Some(sequence);
+            base_offset = end_offset;
         }
-        debug_assert_eq!(log.commits.back().map(|commit| commit.end_offset), Some(end));
+        debug_assert_eq!(base_offset, end);
         log.journaled_offset = end;
+        self.writes.tail.issue_all();
         StorageCounters::global().add(Counter::Records, end.0.abs_diff(from.0));
-        if log.unwritten_bytes >= WRITE_BEHIND_BYTES {
-            self.write_behind();
+        if std::mem::take(&mut log.is_changed) {
+            // The start follows the batches, among which a compacted log has its live keys.
+            sequence = append(Change::LogStart(self.start_offset), &[]);
+            let confirmed = Confirmed { start_offset: self.start_offset, cuts: self.cuts };
+            log.unconfirmed.push_back((sequence, confirmed));
         }
-        Ok(last)
+        Some(sequence)
     }
 
-    /// Advances the durable offset and releases waiting background tasks, now that the journal
-    /// groups (writes) numbered below `durable_sequence` are durable.
+    /// Advances the durable offset and confirms changes, now that the journal groups (writes)
+    /// numbered below `durable_sequence` are durable.
     pub(super) fn follow_journal(&mut self, durable_sequence: u64) {
         let Some(log) = self.journaled.as_deref_mut() else { return };
         while log.commits.front().is_some_and(|commit| commit.sequence < durable_sequence)
@@ -162,44 +193,53 @@ impl PartitionLog {
             self.writes.durable_offset <= log.journaled_offset,
             "only batches in the journal are durable"
         );
-        while let Some(&(sequence, start)) = log.pending_starts.front()
+        while let Some(&(sequence, confirmed)) = log.unconfirmed.front()
             && sequence < durable_sequence
         {
-            log.start_offset = start;
-            log.pending_starts.pop_front();
+            self.confirmed = confirmed;
+            log.unconfirmed.pop_front();
         }
-        let is_open = |gate| matches!(gate, Gate::JournalGroup(group) if group < durable_sequence);
-        self.segments.background.release(is_open);
-        self.writes.tail.trim(self.evictable_offset());
+        self.writes.tail.trim(self.writes.durable_offset);
     }
 
-    /// Queues background writes for all batches that have not been written to a segment yet.
-    pub(super) fn write_behind(&mut self) {
-        let Some(log) = self.journaled.as_deref_mut() else { return };
-        log.unwritten_bytes = 0;
-        while let Some(group) = self.writes.tail.next_write() {
-            self.writes.count(&group);
-            log.file_writes.push_back(group.end_offset);
-            let GroupBytes { segment, position, data, more, length, .. } = group;
-            if let Some(segment) = self.segments.starting_at(segment) {
-                segment.issued_end = position + length as u64;
+    /// Queues `change`, which the log's memory already reflects, for the journal. After a cut, the
+    /// offsets of writes in flight are adjusted so that their completions cannot pass the new end.
+    pub(super) fn journal_change(&mut self, change: Change) {
+        let Some(log) = self.journaled.as_deref_mut().filter(|_| self.has_files) else { return };
+        let cut = match change {
+            Change::Truncate(to) => Some(Offset::ZERO..=to),
+            Change::Restart(at) => Some(at..=at),
+            Change::LogStart(_) => None,
+            _ => return log.changes.push(change),
+        };
+        if let Some(kept) = cut {
+            log.changes.push(change);
+            let ends = log.commits.iter_mut().map(|commit| &mut commit.end_offset);
+            for offset in ends.chain([&mut log.journaled_offset]) {
+                *offset = (*offset).clamp(*kept.start(), *kept.end());
             }
-            self.segments.background.push(Task::Write { segment, position, data, more });
+            let waiting = self.writes.tail.batches_from(log.journaled_offset);
+            let submitted = log.commits.iter().map(|commit| commit.bytes);
+            log.undurable_bytes = waiting.map(|(batch, _)| batch.len()).chain(submitted).sum();
         }
-        self.segments.send_seals(self.contents.log_end_offset);
+        log.is_changed = true;
+        self.segments.background.wake();
     }
 
-    /// Queues the writes and the sync that make the log's files hold everything that is durable in
-    /// the journal, so that a checkpoint can free that part of the journal.
-    ///
-    /// The sync overtakes the background tasks that are held back until their journal entry is
-    /// durable, which is safe because the checkpoint does not cover those entries. It must overtake
-    /// them, because in a full journal those entries wait for the checkpoint.
-    pub(super) fn sync_for_checkpoint(&mut self, shared_device: Option<u64>) {
-        self.write_behind();
-        if let Some(log) = &mut self.journaled {
-            log.is_syncing = true;
-            self.segments.background.push_ahead(Task::Sync { shared_device });
-        }
+    /// Truncates a journaled log to `to`, which lies within it.
+    pub(super) fn truncate_journaled(&mut self, to: Offset) {
+        let place = self.writes.tail.boundary(to).unwrap_or_else(|| {
+            // The batch is not in memory. A logical segment's size only steers retention, so an
+            // estimate saves reading the journal.
+            let at = self.segments.holding(to);
+            let Segment { base_offset, end_position, .. } = self.segments.list[at];
+            let offsets = base_offset..self.segments.end_offset(at, self.log_end_offset());
+            let position = bytes_below(end_position, offsets, to);
+            LogPosition { segment: base_offset, position, offset: to }
+        });
+        self.cut_memory(place);
+        self.segments.remove(self.segments.holding(place.offset) + 1..);
+        self.segments.active_mut().end_position = place.position;
+        self.journal_change(Change::Truncate(place.offset));
     }
 }

@@ -7,12 +7,14 @@ use bytes::Bytes;
 use crate::kafka::record;
 use crate::kafka::types::{LeaderEpoch, Offset, ProducerId, TopicId};
 use crate::runtime::measure::clock;
+use crate::runtime::measure::storage::{Counter, StorageCounters};
 
 use super::StorageError;
 use super::background::tasks::Confirmed;
 use super::contents::Contents;
 use super::format::lookalike::Placement;
 use super::health::Health;
+use super::journal::format::Change;
 use super::journaled::Journaled;
 use super::memory::tail_chunk::LogPosition;
 use super::recovery::lone_epoch::LoneEpoch;
@@ -55,9 +57,11 @@ pub struct PartitionLog {
     pub(super) contents: Contents,
     pub(super) segments: Segments,
     pub(super) writes: Writes,
-    /// The log's state in the journal, the write-ahead log that the partitions of an event loop
-    /// share; `None` under the segments layout, which has no journal.
+    /// The log's state in the journal, which holds the batches of all partitions of an event loop;
+    /// `None` under the segments layout.
     pub(super) journaled: Option<Box<Journaled>>,
+    /// Whether the log only takes a broker's batches from a journal. See [`PartitionLog::open_copy`].
+    pub(super) is_copy: bool,
     pub(super) topic_id: TopicId,
     pub(super) start_offset: Offset,
     pub(super) has_files: bool,
@@ -136,11 +140,14 @@ impl PartitionLog {
                 record::stamp(copy, base_offset, leader_epoch);
             }
         });
-        self.segments.active_mut().note(base_offset, position, &header, clock::wall_ms);
         self.contents.append(&header, end_offset, leader_epoch);
-        match &mut self.journaled {
-            Some(journaled) => journaled.appended(batch.len()),
-            None => self.writes.appended(batch.len()),
+        let active = self.segments.active_mut();
+        if let Some(journaled) = &mut self.journaled {
+            active.extend(position, &header, clock::wall_ms);
+            journaled.undurable_bytes += batch.len();
+        } else {
+            active.note(base_offset, position, &header, clock::wall_ms);
+            self.writes.appended(batch.len());
         }
         Ok(())
     }
@@ -168,12 +175,14 @@ impl PartitionLog {
     /// Ages the state of idempotent producers by one hour.
     pub fn age_producers(&mut self) {
         self.contents.producers.age();
+        self.journal_change(Change::AgeProducers);
     }
 
     /// Tells the producer state that no id from `first_unissued` on has been issued, so that none
     /// of those producers can have been forgotten. See [`record::Producers::bound_forgotten`].
     pub(crate) fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
         self.contents.producers.bound_forgotten(first_unissued);
+        self.journal_change(Change::BoundProducers(first_unissued));
     }
 
     /// Returns the number of appended bytes that are not durable yet.
@@ -189,8 +198,11 @@ impl PartitionLog {
 
     pub(super) fn groups_in_flight(&self) -> usize {
         // Count at least one while a background task is held back, because it waits for a write of
-        // the log or of the journal.
-        self.writes.in_flight().max(usize::from(self.segments.background.holds_tasks()))
+        // the log, and while a change waits for a write of the journal.
+        let awaits_journal =
+            !self.is_deleted && self.journaled.as_ref().is_some_and(|log| log.has_pending_change());
+        let is_waiting = awaits_journal || self.segments.background.holds_tasks();
+        self.writes.in_flight().max(usize::from(is_waiting))
     }
 
     /// Returns the log's counters since it was opened.
@@ -225,18 +237,11 @@ impl PartitionLog {
         let segments = &self.segments.list;
         assert!(segments.is_sorted_by(|a, b| a.base_offset < b.base_offset), "segment order");
         assert!(epochs.is_sorted_by(|a, b| a.0 < b.0 && a.1 < b.1), "epoch order");
-        assert!(writes.tail.start_offset() <= self.evictable_offset(), "evicted too early");
+        assert!(writes.tail.start_offset() <= writes.durable_offset, "evicted too early");
         writes.tail.check_invariants();
         if self.journaled.is_none() {
             writes.check_invariants();
         }
-    }
-
-    /// Returns the offset below which batches may be evicted from memory, because they are durable
-    /// and can be read from the files.
-    pub(super) fn evictable_offset(&self) -> Offset {
-        let durable = self.writes.durable_offset;
-        self.journaled.as_ref().map_or(durable, |log| log.written_offset.min(durable))
     }
 
     /// Makes room for `batch` at a position where recovery could not mistake a part of its payload
@@ -261,7 +266,8 @@ impl PartitionLog {
             let position = tail.append_position();
             let placement = Placement { segment, position, base_offset, leader_epoch };
             let previous = || tail.end_of_batch(base_offset.plus(-1));
-            if self.segments.spec.recycles() || !placement.has_lookalike(batch, previous) {
+            let is_safe = self.segments.spec.recycles() || self.journaled.is_some();
+            if is_safe || !placement.has_lookalike(batch, previous) {
                 return Ok((position, is_spliced));
             }
             self.roll();
@@ -281,7 +287,7 @@ impl PartitionLog {
             // A broker's topic may have segments smaller than its batches, and each such batch then
             // gets its own segment. Only a log outside a broker rejects a batch that exceeds a
             // segment.
-            if !fits(0) && self.segments.background.is_standalone() && self.journaled.is_none() {
+            if !fits(0) && self.segments.background.is_standalone() && !self.is_copy {
                 return Err(StorageError::BatchTooLarge { batch_bytes, segment_bytes });
             }
             self.roll();
@@ -305,9 +311,13 @@ impl PartitionLog {
         if self.segments.active().base_offset == end {
             return;
         }
-        self.segments.roll(&self.contents);
-        self.write_behind();
-        self.segments.send_seals(self.writes.durable_offset);
+        StorageCounters::global().mark(Counter::Rolls);
+        if self.journaled.is_some() {
+            self.segments.begin(end);
+        } else {
+            self.segments.roll(&self.contents);
+            self.segments.send_seals(self.writes.durable_offset);
+        }
         self.writes.tail.start_chunk(LogPosition { segment: end, position: 0, offset: end }, 0);
     }
 }
@@ -325,10 +335,7 @@ pub fn memory_bytes(log: &PartitionLog) -> usize {
 /// Evicts the log's oldest durable batches from memory, so that they are read from disk from now
 /// on. Returns whether any were evicted.
 pub fn forget_oldest(log: &mut PartitionLog) -> bool {
-    if log.writes.tail.is_held_by_unissued() && !log.is_deleted {
-        log.write_behind();
-    }
-    log.writes.tail.forget_oldest(log.evictable_offset())
+    log.writes.tail.forget_oldest(log.writes.durable_offset)
 }
 
 impl Drop for PartitionLog {

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | append and read | `log`, `runs`, `contents`, `memory`, `read` |
 //! | `segments` layout | `write` |
-//! | `journal` layout | `journaled`, `journal`, `shard` |
+//! | `journal` layout | `journaled`, `journal`, `copy`, `shard`; `ring` for earlier releases |
 //! | rolling, truncation and deletion | `segments`, `segment`, `cut`, `salvage`, `retention`, `delete`, `unwritten` |
 //! | blocking file operations | `background` |
 //! | start-up and shutdown | `open`, `recovery`, `close` |
@@ -22,6 +22,7 @@
 mod background;
 mod close;
 mod contents;
+mod copy;
 mod cut;
 mod delete;
 mod disk;
@@ -36,6 +37,7 @@ mod open;
 mod read;
 mod recovery;
 mod retention;
+mod ring;
 mod runs;
 mod salvage;
 mod segment;
@@ -50,9 +52,10 @@ mod write;
 mod tests;
 
 pub use background::preparer::Preparer;
+pub(crate) use close::CLEAN_STOP_FILE;
 pub use close::close_all;
 pub use contents::Contents;
-pub(crate) use delete::{move_log, release_reservations, remove_log};
+pub(crate) use delete::{move_log, release_reservations};
 pub(crate) use disk::device::sync_directory;
 pub use disk::device::{DirectIo, direct_io};
 pub use disk::faults::{DiskFault, DiskFaults};
@@ -62,7 +65,8 @@ pub(crate) use disk::{activity, reserve, watch};
 pub use error::StorageError;
 pub(crate) use format::metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
 pub(crate) use format::versions::check_versions;
-pub(crate) use journal::location::DEFAULT_DIRECTORY as DEFAULT_JOURNAL_DIRECTORY;
+pub(crate) use journal::journals::Journals;
+pub use journal::reading::FinishedRead;
 pub use log::{PartitionLog, active_segment_start, forget_oldest, memory_bytes};
 pub(crate) use memory::tail_chunk::Runs;
 pub use read::{DiskRead, Read};

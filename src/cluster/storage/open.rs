@@ -10,13 +10,11 @@ use super::background::queue::Notifier;
 use super::background::tasks::{Confirmed, LogFiles, name_segment};
 use super::close::CLEAN_SHUTDOWN_FILE;
 use super::contents::Contents;
-use super::disk::activity::Disk;
 use super::disk::allocation::SegmentSpec;
 use super::disk::device;
 use super::format::checkpoint;
 use super::format::trailer::Trailers;
 use super::health::Health;
-use super::journaled::Journaled;
 use super::memory::aligned::Pool;
 use super::memory::tail::Tail;
 use super::memory::tail_chunk::LogPosition;
@@ -41,7 +39,8 @@ pub(super) struct LogOptions<'a> {
     /// log, which is used outside a broker.
     pub(super) notifier: Option<Notifier>,
     pub(super) pool: Option<Arc<Pool>>,
-    pub(super) is_journaled: bool,
+    /// See [`PartitionLog::open_copy`].
+    pub(super) is_copy: bool,
 }
 
 impl PartitionLog {
@@ -128,8 +127,8 @@ impl<'a> LogOptions<'a> {
         spec: SegmentSpec,
         preparer: &'a Preparer,
     ) -> LogOptions<'a> {
-        let (notifier, pool, is_journaled) = (None, None, false);
-        LogOptions { directory, topic_id, config, spec, preparer, notifier, pool, is_journaled }
+        let (notifier, pool, is_copy) = (None, None, false);
+        LogOptions { directory, topic_id, config, spec, preparer, notifier, pool, is_copy }
     }
 
     /// Opens the log without registering a file with the I/O engine. Blocks, unless the log is new
@@ -144,7 +143,7 @@ impl<'a> LogOptions<'a> {
         }
         make_directory(directory)?;
         let stored = checkpoint::claim(directory, self.topic_id)?;
-        let is_of_broker = self.notifier.is_some() || self.is_journaled;
+        let is_of_broker = self.notifier.is_some() || self.is_copy;
         let recovered = recover(directory, self.spec, is_of_broker)?;
         let (report, is_clean) = (recovered.report, recovered.is_clean);
         self.resume_trailers(stored, &recovered)?;
@@ -188,7 +187,7 @@ impl<'a> LogOptions<'a> {
         self.assemble(nothing, false)
     }
 
-    fn assemble(self, recovered: Recovered, has_files: bool) -> PartitionLog {
+    pub(super) fn assemble(self, recovered: Recovered, has_files: bool) -> PartitionLog {
         let LogOptions { topic_id, config, spec, preparer, notifier, pool, .. } = self;
         let Recovered { segments, epochs, producers, report, start_offset, .. } = recovered;
         let end = report.log_end_offset;
@@ -207,16 +206,15 @@ impl<'a> LogOptions<'a> {
             health: Health::good(directory.clone()),
             contents: Contents { log_end_offset: end, epochs, producers },
             start_offset,
-            journaled: self
-                .is_journaled
-                .then(|| Box::new(Journaled::new(&directory, start_offset, end))),
+            journaled: None,
+            is_copy: self.is_copy,
             segments: Segments::new(directory, spec, segments, background, preparer.clone()),
             writes: Writes::new(
                 Plan::new(config),
                 config.commit_pipeline_depth,
                 tail,
                 end,
-                preparer.activity().waiter(Disk::Data),
+                preparer.activity().waiter(),
             ),
             cuts: 0,
             confirmed: Confirmed { start_offset, cuts: 0 },

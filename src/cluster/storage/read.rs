@@ -1,23 +1,25 @@
 //! Reads batches from a log. Batches in memory are returned at once; for older ones, the caller
 //! gets a disk read to submit.
 
+use std::ops::Range;
 use std::path::PathBuf;
 
 use bytes::Bytes;
 
-use crate::kafka::record::{BatchHeader, check_crc};
+use crate::kafka::record::{self, BatchHeader, check_crc};
 use crate::kafka::types::{LeaderEpoch, Offset};
 use crate::runtime::engine::{FileId, Io, OperationId};
 
 use super::disk::device;
 use super::format::scan::{Step, step};
+use super::journal::reading::Wanted;
 use super::memory::tail::Tail;
 use super::segments::Segments;
 use super::{PartitionLog, Runs, StorageError};
 
 /// The longest disk read, in bytes, unless more is needed to reach the end of the first wanted
 /// batch. With glommio, a read of more than 6 MB can hang (spec/io.md section 1).
-const DISK_READ_BYTES_MAX: usize = 1 << 20;
+pub(super) const DISK_READ_BYTES_MAX: usize = 1 << 20;
 
 /// The bytes that a disk read fetches beyond the requested amount, because the index is sparse and
 /// the read may begin before the wanted batch.
@@ -39,7 +41,8 @@ pub enum Read {
     Disk(DiskRead),
 }
 
-/// A read for [`crate::runtime::engine::Io::submit_read`].
+/// A read for [`crate::runtime::engine::Io::submit_read`]. That of a journaled log names no file,
+/// and runs on a background thread.
 #[derive(Clone, Debug)]
 pub struct DiskRead {
     /// The segment file to read.
@@ -48,7 +51,7 @@ pub struct DiskRead {
     pub position: u64,
     /// The length of the read in bytes, aligned as the file requires.
     pub length: usize,
-    path: PathBuf,
+    pub(super) path: PathBuf,
     /// The first offset that the caller wants.
     from: Offset,
     until: Offset,
@@ -104,7 +107,11 @@ impl PartitionLog {
             return Ok(Read::Memory { end_offset });
         }
         let tail = &self.writes.tail;
-        let read = self.segments.plan_read(tail, from, until.min(tail.start_offset()), bytes_max);
+        let until = until.min(tail.start_offset());
+        let read = match self.journaled {
+            Some(_) => DiskRead::of_journal(self.directory().to_owned(), from, until, bytes_max),
+            None => self.segments.plan_read(tail, from, until, bytes_max),
+        };
         Ok(Read::Disk(DiskRead { cuts: self.cuts, ..read }))
     }
 
@@ -116,6 +123,11 @@ impl PartitionLog {
         operation: OperationId,
         read: &DiskRead,
     ) -> bool {
+        if let Some(log) = &self.journaled {
+            let wanted = Wanted { from: read.from, until: read.until, bytes_max: read.length };
+            log.reader.submit(operation, log.home.id, wanted);
+            return true;
+        }
         let direct = self.segments.spec.direct;
         let opened = match (read.file == CLOSED_FILE)
             .then(|| device::open_segment(&read.path, false, direct))
@@ -158,6 +170,12 @@ impl PartitionLog {
         if read.cuts != self.cuts || read.from < self.start_offset {
             return Ok(read.from);
         }
+        if self.journaled.is_some() {
+            let last = intact_batches(&bytes, read.from, &self.contents.epochs).last();
+            let (header, range) = last.ok_or_else(|| read.corrupt(0, read.from))?;
+            out.push(bytes.slice(..range.end));
+            return Ok(header.end_offset());
+        }
         read.take_batches(&bytes, &self.contents.epochs, out)
     }
 }
@@ -197,6 +215,21 @@ impl Segments {
 }
 
 impl DiskRead {
+    fn of_journal(path: PathBuf, from: Offset, until: Offset, bytes_max: usize) -> DiskRead {
+        DiskRead {
+            file: CLOSED_FILE,
+            position: 0,
+            length: bytes_max.min(DISK_READ_BYTES_MAX),
+            path,
+            from,
+            until,
+            bytes_max,
+            batch_offset: from,
+            batch_position: 0,
+            cuts: 0,
+        }
+    }
+
     fn take_batches(
         &self,
         bytes: &Bytes,
@@ -242,6 +275,23 @@ impl DiskRead {
     }
 }
 
+/// Returns the consecutive batches at the front of `bytes`, up to the first that is not intact. The
+/// first must contain the offset `from`.
+pub(super) fn intact_batches(
+    bytes: &[u8],
+    from: Offset,
+    epochs: &[(LeaderEpoch, Offset)],
+) -> impl Iterator<Item = (BatchHeader, Range<usize>)> {
+    let mut next = None;
+    record::batches(bytes).map_while(Result::ok).take_while(move |(header, range)| {
+        let is_next = match next.replace(header.end_offset()) {
+            Some(expected) => header.base_offset == expected,
+            None => (header.base_offset..header.end_offset()).contains(&from),
+        };
+        is_next && is_intact(&bytes[range.clone()], header, epochs)
+    })
+}
+
 /// Checks a batch's CRC and its leader epoch. The CRC does not cover the epoch, so that is compared
 /// with the log's `epochs`.
 fn is_intact(bytes: &[u8], header: &BatchHeader, epochs: &[(LeaderEpoch, Offset)]) -> bool {
@@ -250,7 +300,7 @@ fn is_intact(bytes: &[u8], header: &BatchHeader, epochs: &[(LeaderEpoch, Offset)
         && check_crc(bytes, header).is_ok()
 }
 
-fn push_run(bytes: &Bytes, run: &mut std::ops::Range<usize>, out: &mut Vec<Bytes>) {
+fn push_run(bytes: &Bytes, run: &mut Range<usize>, out: &mut Vec<Bytes>) {
     if run.start < run.end {
         out.push(bytes.slice(run.clone()));
     }

@@ -2,12 +2,13 @@
 
 use super::background::tasks::Task;
 use super::format::log_start::LogStart;
-use super::journal::Change;
+use super::journal::format::Change;
 use super::segment::Segment;
 use super::write::mode::SEGMENT_BYTES_MAX;
 use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 use crate::runtime::engine::Io;
+use crate::runtime::measure::storage::{Counter, StorageCounters};
 
 /// The facts about a segment that retention needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,27 +77,23 @@ impl PartitionLog {
         if to == self.log_end_offset() {
             self.roll();
         }
-        self.write_behind();
         self.start_offset = to;
         let segments = &mut self.segments;
         let count = segments.holding(to);
         let expired = segments.remove(..count);
         segments.has_expired |= count > 0;
         let first_segment = segments.list[0].base_offset;
-        // Keep the leader epoch that covers the first remaining batch.
-        let epochs = &mut self.contents.epochs;
-        let started = epochs.partition_point(|(_, start)| *start <= first_segment);
-        epochs.drain(..started.saturating_sub(1));
+        self.contents.forget_epochs_below(first_segment);
+        if self.journaled.is_some() {
+            expired.iter().for_each(|_| StorageCounters::global().mark(Counter::Deletions));
+            return self.journal_change(Change::LogStart(to));
+        }
         let mut unsealed = segments.unsealed();
         unsealed.retain(|&segment| self.is_compacted || segment == first_segment);
         let start = LogStart { offset: to, first_segment: Some(first_segment) };
         let capacity_bytes = segments.spec.capacity_bytes;
         segments.background.supersede_start();
         segments.background.push(Task::AdvanceStart { start, unsealed, expired, capacity_bytes });
-        if let Some(journaled) = &mut self.journaled {
-            journaled.record(Change::LogStart(to), &self.writes.tail);
-            segments.background.wake();
-        }
         self.confirm_changes();
     }
 }

@@ -5,11 +5,14 @@ use std::io::{BufWriter, Write};
 use std::ops::Range;
 use std::path::Path;
 
-use super::StorageError;
+use bytes::Bytes;
+
 use super::disk::{device, space};
 use super::format::scan::Window;
+use super::journal::link::Link;
 use super::open::make_directory;
 use super::segment::{list_segments, segment_path};
+use super::{StorageError, StoredBatch, StoredBatches};
 use crate::kafka::types::Offset;
 
 /// Durably saves the batches of `offsets` as segments in the directory `to`. A segment that the log
@@ -20,6 +23,10 @@ pub(crate) fn keep_records(
     to: &Path,
 ) -> Result<(), StorageError> {
     make_directory(to)?;
+    if Link::load(directory)?.is_some() {
+        copy_journaled(directory, &offsets, to)?;
+        return device::sync_directory(to);
+    }
     let segments = list_segments(directory)?;
     let first = segments.partition_point(|base| *base <= offsets.start).saturating_sub(1);
     for &base in segments[first..].iter().take_while(|base| **base < offsets.end) {
@@ -31,6 +38,28 @@ pub(crate) fn keep_records(
         }
     }
     device::sync_directory(to)
+}
+
+fn copy_journaled(
+    directory: &Path,
+    offsets: &Range<Offset>,
+    to: &Path,
+) -> Result<(), StorageError> {
+    let batches = || {
+        let is_wanted = |batch: &Result<StoredBatch, StorageError>| {
+            batch.as_ref().map_or(true, |StoredBatch { header, .. }| {
+                header.end_offset() > offsets.start && header.base_offset < offsets.end
+            })
+        };
+        StoredBatches::open(directory).map(|batches| batches.filter(is_wanted))
+    };
+    let (mut first, mut total) = (None, 0);
+    for batch in batches()? {
+        let StoredBatch { header, .. } = batch?;
+        (first, total) = (first.or(Some(header.base_offset)), total + header.size_bytes as u64);
+    }
+    let Some(first) = first else { return Ok(()) };
+    write_segment(&segment_path(to, first), total, batches()?.map(|batch| Ok(batch?.bytes)))
 }
 
 fn copy_batches(
@@ -53,17 +82,28 @@ fn copy_batches(
         }
         position += header.size_bytes as u64;
     }
-    let path = segment_path(to, first);
-    let failed = |error| StorageError::io("copy the records", &path)(error);
-    let copy = File::create(&path).map_err(failed)?;
+    let total = batches.iter().map(|&(_, bytes)| bytes as u64).sum();
+    let read =
+        |(position, bytes)| Ok(Bytes::copy_from_slice(&window.bytes(position, bytes)?[..bytes]));
+    write_segment(&segment_path(to, first), total, batches.into_iter().map(read))
+}
+
+/// Durably writes `batches`, which take `total` bytes, to a new segment at `path`.
+fn write_segment(
+    path: &Path,
+    total: u64,
+    batches: impl Iterator<Item = Result<Bytes, StorageError>>,
+) -> Result<(), StorageError> {
+    let failed = |error| StorageError::io("copy the records", path)(error);
+    let copy = File::create(path).map_err(failed)?;
     // Check for space first: filling the disk even briefly would fail other logs' writes, which
     // ends the broker.
-    if !space::may_reserve(&copy, batches.iter().map(|&(_, bytes)| bytes as u64).sum()) {
+    if !space::may_reserve(&copy, total) {
         return Err(failed(space::no_space()));
     }
     let mut writer = BufWriter::new(&copy);
-    for (position, bytes) in batches {
-        writer.write_all(&window.bytes(position, bytes)?[..bytes]).map_err(failed)?;
+    for batch in batches {
+        writer.write_all(&batch?).map_err(failed)?;
     }
     writer.flush().and_then(|()| device::sync_all(&copy)).map_err(failed)
 }

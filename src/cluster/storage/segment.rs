@@ -117,12 +117,20 @@ impl Segment {
             Arc::make_mut(&mut self.index).note(base_offset, position);
             self.next_indexed_position = self.index.next_position();
         }
+        self.extend(position, header, written_ms);
+    }
+
+    /// Records a batch like [`Segment::note`], but not in the index.
+    #[inline]
+    pub(super) fn extend(
+        &mut self,
+        position: u64,
+        header: &BatchHeader,
+        written_ms: impl FnOnce() -> i64,
+    ) {
         self.end_position = position + header.size_bytes as u64;
-        let timestamp_ms = match header.max_timestamp_ms {
-            ..0 => written_ms(),
-            timestamp_ms => timestamp_ms.max(header.base_timestamp_ms),
-        };
-        self.largest_timestamp_ms = self.largest_timestamp_ms.max(timestamp_ms);
+        self.largest_timestamp_ms =
+            self.largest_timestamp_ms.max(retention_timestamp_ms(header, written_ms));
     }
 
     /// Drops the index's entries from `offset` on.
@@ -134,6 +142,19 @@ impl Segment {
     pub(super) fn store_index(&self, end_offset: Offset) -> Result<(), StorageError> {
         let path = index_path(&self.path);
         self.index.store(&path, end_offset, self.end_position, self.largest_timestamp_ms)
+    }
+}
+
+/// Returns the time from which retention counts a batch's age. `written_ms` supplies it if the batch
+/// has no timestamp.
+#[inline]
+pub(super) fn retention_timestamp_ms(
+    header: &BatchHeader,
+    written_ms: impl FnOnce() -> i64,
+) -> i64 {
+    match header.max_timestamp_ms {
+        ..0 => written_ms(),
+        timestamp_ms => timestamp_ms.max(header.base_timestamp_ms),
     }
 }
 

@@ -367,7 +367,6 @@ impl Segments {
         );
         self.seals.push_back(self.seal_of_active(contents));
         self.begin(contents.log_end_offset);
-        StorageCounters::global().mark(Counter::Rolls);
     }
 
     pub(super) fn seal_of_active(&self, contents: &Contents) -> Seal {

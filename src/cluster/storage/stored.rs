@@ -16,18 +16,29 @@ use super::StorageError;
 use super::format::group_scan::GroupScan;
 use super::format::scan::FileWindow;
 use super::format::trailer::Trailers;
+use super::journal::offline::Snapshot;
 use super::segment::{list_segments, segment_path};
 
 /// An iterator over the batches in a log's directory, in order.
 ///
 /// The iterator starts at the first segment, and ends at the first bytes that are not the expected
-/// next batch. CRCs are left for the caller to check.
+/// next batch. CRCs are left for the caller to check. Under the journal layout it starts at the
+/// batch that holds the log start offset, and reads the journal in the directory's parent too.
 ///
-/// If the log is being appended to, the iterator ends wherever it catches up. The log's owner may
-/// trim and expire segments meanwhile. Segments that expire before the first batch is returned are
-/// skipped. If unread batches expire later, the iterator returns an error of kind
-/// [`ErrorKind::NotFound`], never a gap or an early end.
-pub struct StoredBatches {
+/// If the log is being appended to, the iterator ends wherever it catches up, or under the journal
+/// layout where the log ended when it was opened. The log's owner may trim and expire segments
+/// meanwhile. Segments that expire before the first batch is returned are skipped. If unread
+/// batches expire later, the iterator returns an error of kind [`ErrorKind::NotFound`], never a gap
+/// or an early end.
+pub struct StoredBatches(Source);
+
+enum Source {
+    Segments(Box<SegmentBatches>),
+    Journal(Box<JournalBatches>),
+    Ended,
+}
+
+struct SegmentBatches {
     directory: PathBuf,
     /// The base offsets of the segments that have not been opened yet.
     segments: VecDeque<Offset>,
@@ -40,7 +51,17 @@ pub struct StoredBatches {
     next: Offset,
 }
 
-/// A record batch as it is stored in a segment.
+struct JournalBatches {
+    directory: PathBuf,
+    snapshot: Snapshot,
+    /// The reader of the batches that were copied to segments, while it is in use.
+    segments: Option<SegmentBatches>,
+    read: VecDeque<StoredBatch>,
+    /// The offset after the last batch returned; `None` before the first.
+    next: Option<Offset>,
+}
+
+/// A record batch as it is stored.
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
     /// The batch's parsed header.
@@ -50,14 +71,76 @@ pub struct StoredBatch {
 }
 
 impl StoredBatches {
-    /// Lists the segments in `directory`. A log that never held a record has none.
+    /// Finds the batches of the log in `directory`. A log that never held a record has none.
     ///
     /// # Errors
-    /// [`StorageError::Io`], [`StorageError::Checkpoint`].
+    /// [`StorageError::Io`], [`StorageError::Checkpoint`], [`StorageError::Config`].
     pub fn open(directory: &Path) -> Result<StoredBatches, StorageError> {
+        Ok(StoredBatches(match Snapshot::take(directory)? {
+            Some(snapshot) => Source::Journal(Box::new(JournalBatches {
+                directory: directory.to_owned(),
+                snapshot,
+                segments: None,
+                read: VecDeque::new(),
+                next: None,
+            })),
+            None => Source::Segments(Box::new(SegmentBatches::open(directory)?)),
+        }))
+    }
+}
+
+impl JournalBatches {
+    fn read_next(&mut self) -> Result<Option<StoredBatch>, StorageError> {
+        loop {
+            let state = &self.snapshot.state;
+            let (from, bounds) =
+                (self.next.unwrap_or(state.start), (state.start, state.copied_end));
+            if from < state.start {
+                let expired = ErrorKind::NotFound.into();
+                return Err(StorageError::io("finish reading the log", &self.directory)(expired));
+            }
+            if from >= state.contents.log_end_offset {
+                return Ok(None);
+            }
+            let found = self.batch_at(from);
+            if let Ok(Some(batch)) = &found {
+                self.next = Some(batch.header.end_offset());
+                return found;
+            }
+            // The batch may have expired or moved to a segment since the snapshot.
+            let newer = Snapshot::take(&self.directory)?;
+            match newer.filter(|newer| (newer.state.start, newer.state.copied_end) != bounds) {
+                Some(newer) => (self.snapshot, self.segments) = (newer, None),
+                None => return found,
+            }
+        }
+    }
+
+    fn batch_at(&mut self, from: Offset) -> Result<Option<StoredBatch>, StorageError> {
+        if self.read.is_empty() && from < self.snapshot.state.copied_end {
+            let segments = match &mut self.segments {
+                Some(segments) => segments,
+                None => self.segments.insert(SegmentBatches::open(&self.directory)?),
+            };
+            while let Some(batch) = segments.read_next()? {
+                if batch.header.end_offset() > from {
+                    return Ok((batch.header.base_offset <= from).then_some(batch));
+                }
+            }
+            return Ok(None);
+        }
+        if self.read.is_empty() {
+            self.read = self.snapshot.read(from)?;
+        }
+        Ok(self.read.pop_front())
+    }
+}
+
+impl SegmentBatches {
+    fn open(directory: &Path) -> Result<SegmentBatches, StorageError> {
         let segments = VecDeque::from(list_segments(directory)?);
         let first = segments.front().copied().unwrap_or(Offset::ZERO);
-        Ok(StoredBatches {
+        Ok(SegmentBatches {
             directory: directory.to_owned(),
             segments,
             trailers: Trailers::load(directory)?,
@@ -91,7 +174,7 @@ impl StoredBatches {
                 Ok(group) if group.is_empty() => break,
                 Ok(group) => self.group = group,
                 Err(error) if self.next == self.first => {
-                    let again = StoredBatches::open(&self.directory)?;
+                    let again = SegmentBatches::open(&self.directory)?;
                     if again.segments.front() == Some(&self.first) {
                         return Err(error);
                     }
@@ -108,10 +191,13 @@ impl Iterator for StoredBatches {
     type Item = Result<StoredBatch, StorageError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let read = self.read_next();
+        let read = match &mut self.0 {
+            Source::Segments(batches) => batches.read_next(),
+            Source::Journal(batches) => batches.read_next(),
+            Source::Ended => Ok(None),
+        };
         if !matches!(read, Ok(Some(_))) {
-            self.current = None;
-            self.segments.clear();
+            self.0 = Source::Ended;
         }
         read.transpose()
     }

@@ -5,6 +5,7 @@
 //! the fill.
 
 use std::fs;
+use std::sync::Arc;
 
 use super::background::Gate;
 use super::background::queue::Executor;
@@ -46,11 +47,18 @@ impl PartitionLog {
     #[cold]
     fn create_files(&mut self) -> Result<(), StorageError> {
         let segments = &mut self.segments;
-        let task = Task::Create {
-            topic_id: self.topic_id,
-            segment: segments.active().base_offset,
-            spec: segments.spec,
-            syncs_names: self.journaled.is_none() && self.writes.reaches_device(),
+        let task = match &self.journaled {
+            Some(log) => {
+                let store = &log.reader.store;
+                store.create(Arc::clone(&log.home));
+                Task::Link { topic_id: self.topic_id, link: store.link(log.home.id) }
+            }
+            None => Task::Create {
+                topic_id: self.topic_id,
+                segment: segments.active().base_offset,
+                spec: segments.spec,
+                syncs_names: self.writes.reaches_device(),
+            },
         };
         if segments.background.is_standalone() {
             segments.background.queue.drain().execute(task).inspect_err(|_| {

@@ -49,7 +49,7 @@ fn a_broker_file_reads_back_as_it_was_written() {
         layout: LogLayout::Journal,
         preparation: Some(Preparation::ZeroFill),
         journal_directory: Some("/run/journal-1".into()),
-        journal_bytes: 4 << 20,
+        journal_file_bytes: crate::config::storage::JOURNAL_FILE_BYTES,
         group_commit: crate::kafka::types::GroupCommit::Whole,
         write_back: crate::kafka::types::WriteBack::Paced,
         stripe_brokers: 5,

@@ -56,7 +56,7 @@ impl Runner<'_> {
         let bytes = room.min(PILOT_BYTES_FRACTION * self.start.cap_bytes);
         let expected = &self.expected[index];
         let bytes = (bytes / expected.written_per_byte).min(2.0 * guessed_bytes);
-        // A side's journals may take more than so small a write cap has to spare.
+        // A side's zero-filled segments may take more than so small a write cap has to spare.
         if self.is_interrupted() || expected.fixed.bytes > self.left().bytes / 20.0 {
             return Ok(());
         }

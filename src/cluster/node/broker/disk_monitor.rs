@@ -1,4 +1,4 @@
-//! Detects a hung disk: passes the completion counters of a broker's devices to `DiskWatch`, and
+//! Detects a hung disk: passes the completion counters of a broker's device to `DiskWatch`, and
 //! formats the log line for a hang.
 
 use std::path::Path;
@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::cluster::node::logging;
+use crate::cluster::storage::DiskFaults;
 use crate::cluster::storage::activity::DiskActivity;
-use crate::cluster::storage::watch::{DeviceCompletions, DiskWatch, Hang, LAG_LIMITS_MAX};
-use crate::cluster::storage::{self, DiskFaults};
+use crate::cluster::storage::watch::{DiskWatch, Hang, LAG_LIMITS_MAX};
 use crate::config::node::BrokerConfig;
-use crate::kafka::types::LogLayout;
 use crate::runtime::measure::block_device::completions::CompletionCounters;
 use crate::runtime::measure::storage::DISK_HUNG;
 
@@ -18,8 +17,7 @@ pub(super) struct DiskMonitor {
     watch: DiskWatch,
     lag_limit: Duration,
     activity: Arc<DiskActivity>,
-    data: Option<CompletionCounters>,
-    journal: Option<CompletionCounters>,
+    device: Option<CompletionCounters>,
     faults: Option<Arc<DiskFaults>>,
     /// The I/O completion counter that is reported while a slow disk is emulated. Each poll of the
     /// counters increments it, so that the slow disk always shows progress and is not taken for
@@ -28,46 +26,36 @@ pub(super) struct DiskMonitor {
 }
 
 impl DiskMonitor {
-    /// Creates a monitor. The devices are looked up here, because a path cannot be resolved once
+    /// Creates a monitor. The device is looked up here, because a path cannot be resolved once
     /// its disk hangs.
     pub(super) fn new(
         config: &BrokerConfig,
         activity: Arc<DiskActivity>,
         faults: Option<Arc<DiskFaults>>,
     ) -> DiskMonitor {
-        let data = counters_of(&config.data_dir);
-        let has_journal = config.storage.layout.under(config.log.durability) == LogLayout::Journal;
-        let default_directory = config.data_dir.join(storage::DEFAULT_JOURNAL_DIRECTORY);
-        let directory = config.storage.journal_directory.as_ref().unwrap_or(&default_directory);
-        // On a full disk the journals' directory may not exist yet.
-        let journal =
-            if has_journal && directory.exists() { counters_of(directory) } else { data.clone() };
+        let device = counters_of(&config.data_dir);
         let lag_limit = config.replica_lag_time_max;
         let watch = DiskWatch::new(lag_limit);
-        DiskMonitor { watch, lag_limit, activity, data, journal, faults, emulated_completions: 0 }
+        DiskMonitor { watch, lag_limit, activity, device, faults, emulated_completions: 0 }
     }
 
-    /// Reads the devices' counters and returns the kind of hang, if the disk is hung. See
+    /// Reads the device's counters and returns the kind of hang, if the disk is hung. See
     /// [`DiskWatch::observe`].
     pub(super) fn observe(&mut self, pause: Duration) -> Option<Hang> {
-        let devices = self.completions();
-        self.watch.observe(&self.activity, devices, pause)
+        let completions = self.completions();
+        self.watch.observe(&self.activity, completions, pause)
     }
 
-    /// Returns the devices' completion counters. While a hang or a slow disk is emulated, the
-    /// counters are emulated too, because the real devices do not show the fault.
-    fn completions(&mut self) -> DeviceCompletions {
+    /// Returns the device's completion counters. While a hang or a slow disk is emulated, the
+    /// counters are emulated too, because the real device does not show the fault.
+    fn completions(&mut self) -> Option<u64> {
         match &self.faults {
-            Some(faults) if faults.is_hung() => DeviceCompletions::default(),
+            Some(faults) if faults.is_hung() => None,
             Some(faults) if faults.sync_delay().is_some() || faults.is_throttled() => {
                 self.emulated_completions += 1;
-                let count = Some(self.emulated_completions);
-                DeviceCompletions { data: count, journal: count }
+                Some(self.emulated_completions)
             }
-            _ => DeviceCompletions {
-                data: self.data.as_ref().and_then(CompletionCounters::read),
-                journal: self.journal.as_ref().and_then(CompletionCounters::read),
-            },
+            _ => self.device.as_ref().and_then(CompletionCounters::read),
         }
     }
 

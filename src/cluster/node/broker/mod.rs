@@ -181,7 +181,12 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             "{directory}: no space is reserved for retention on a full disk: {error}"
         ));
     }
+    // The marker is checked first, because opening the storage may move logs out of a journal.
+    let mut registration = registration_of(&config, data_directory.id)?;
     let storages = open_storage(&config, &preparer)?;
+    if storages.iter().any(|storage| storage.has_lost_records) {
+        (registration.previous_epoch, registration.damaged) = (None, Vec::new());
+    }
     // The memory pools already have their huge pages. The kernel would zero any later huge page on
     // an event loop's thread, and so stall it.
     crate::runtime::measure::pages::avoid_huge_pages();
@@ -189,8 +194,8 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         let id = ShardId(index as u8);
         let (link, metrics) = match id {
             ShardId::FIRST => {
-                let registration = registration_of(&config, data_directory.id)?;
-                let link = ControllerLink::new(&config, registration, CONTROLLER_SILENCE_MAX);
+                let link =
+                    ControllerLink::new(&config, registration.clone(), CONTROLLER_SILENCE_MAX);
                 (Some(link.after(earlier_run.clone())), metrics)
             }
             _ => (None, None),
@@ -232,7 +237,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     Ok(())
 }
 
-/// Replays the journals that the previous process left, and returns each shard's storage.
+/// Recovers the journals that the previous process left, and returns each shard's storage.
 fn open_storage(
     config: &BrokerConfig,
     preparer: &Preparer,

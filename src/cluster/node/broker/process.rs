@@ -17,8 +17,8 @@ use crate::cluster::node::{announce, clean_shutdown};
 use crate::cluster::object_storage;
 use crate::cluster::object_storage::service::{Reply, Service};
 use crate::cluster::shard::{HostError, Message, Opened, ShardEnv, ShardId};
-use crate::cluster::storage::activity::{Disk, Waiter};
-use crate::cluster::storage::{self, ShardStorage, StorageError, reserve};
+use crate::cluster::storage::activity::Waiter;
+use crate::cluster::storage::{self, FinishedRead, ShardStorage, StorageError, reserve};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::broker::VouchedLog;
 use crate::kafka::protocol::controller::Resources;
@@ -92,7 +92,7 @@ impl Process {
         open: OpenReplicas,
     ) -> Process {
         Process {
-            loop_waiter: storage.preparer().activity().waiter(Disk::Either),
+            loop_waiter: storage.preparer().activity().waiter(),
             phase: Phase::Starting,
             storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
@@ -190,6 +190,11 @@ impl ShardEnv for Process {
         ready: &mut Vec<TopicPartition>,
     ) -> Result<(), StorageError> {
         self.storage.commit(io, ready)
+    }
+
+    #[inline]
+    fn take_read(&mut self) -> Option<FinishedRead> {
+        self.storage.shard_storage().take_read()
     }
 
     fn begin_delete(

@@ -25,7 +25,7 @@ use crate::cluster::shard::ToController;
 use crate::cluster::shard::{ControllerLink, Host, Message, ShardId};
 use crate::cluster::storage::Preparer;
 use crate::cluster::storage::activity::DiskActivity;
-use crate::cluster::storage::watch::{DeviceCompletions, DiskWatch, Hang, LAG_LIMITS_MAX};
+use crate::cluster::storage::watch::{DiskWatch, Hang, LAG_LIMITS_MAX};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::metadata::{
     DirectoryId, Endpoint, IncarnationId, PartitionRegistration, Record, RegisterBroker,
@@ -236,7 +236,7 @@ impl Broker {
     fn hang_if_blocked(&self) -> Option<Hang> {
         let lag_limit = Duration::from_secs(30);
         let mut watch = DiskWatch::new(lag_limit);
-        let stopped = DeviceCompletions { data: Some(0), journal: Some(0) };
+        let stopped = Some(0);
         (0..LAG_LIMITS_MAX + 2).find_map(|_| watch.observe(&self.activity, stopped, lag_limit))
     }
 

@@ -18,7 +18,7 @@ use crate::cluster::sim::scenarios;
 use crate::cluster::sim::stats::Stats;
 use crate::cluster::storage::activity::DiskActivity;
 use crate::cluster::storage::simulated::{Drive, Jobs, must};
-use crate::cluster::storage::watch::{DeviceCompletions, DiskWatch, Hang};
+use crate::cluster::storage::watch::{DiskWatch, Hang};
 use crate::cluster::storage::{self, ShardStorage, StorageError, StorageOptions};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::broker::EarlierRun;
@@ -134,7 +134,7 @@ impl Machine {
     /// finds, if any.
     pub(crate) fn watch_disk(&mut self, has_counters: bool, pause: Duration) -> Option<Hang> {
         let count = has_counters.then_some(self.device_completions);
-        self.watch.observe(&self.activity, DeviceCompletions { data: count, journal: count }, pause)
+        self.watch.observe(&self.activity, count, pause)
     }
 
     pub(crate) fn drive(&self) -> &Drive {

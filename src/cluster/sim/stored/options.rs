@@ -1,5 +1,5 @@
 //! The extra options of a run with real storage. Sizes are small enough that a few dozen batches
-//! roll segments and wrap the journal.
+//! roll segments, and make the journal reuse its files and copy batches out of them.
 
 use std::time::Duration;
 
@@ -111,7 +111,8 @@ impl StorageRun {
         broker.storage.preparation = random.pick(&[None, Some(any), Some(Preparation::Recycle)]);
         broker.storage.group_commit = random.pick(&GroupCommit::ALL).1;
         broker.storage.write_back = random.pick(&WriteBack::ALL).1;
-        broker.storage.journal_bytes = random.pick(&[48 << 10, 128 << 10]);
+        broker.storage.journal_file_bytes =
+            random.pick(&[2, 8]) * (2 << 10).max(block_bytes as u64);
         if has_stale_values || has_empty_replica {
             (broker.storage.layout, broker.storage.preparation) = (LogLayout::Segments, None);
         } else if broker.storage.group_commit == GroupCommit::Whole && random.chance(200) {

@@ -7,7 +7,8 @@ use bytes::Bytes;
 
 use super::machine::{self, End, Reported, Shared};
 use super::place::{self, LoopFiles};
-use crate::cluster::sim::clients::TOPIC;
+use crate::cluster::shard::shard_of;
+use crate::cluster::sim::clients::{TOPIC, TOPIC_NAME};
 use crate::cluster::sim::disk::Disk;
 use crate::cluster::sim::invariants::{Violation, broken, expect};
 use crate::cluster::sim::io::{Action, SimIo};
@@ -173,7 +174,7 @@ fn recover(
     config: &BrokerConfig,
     end: End,
 ) -> Result<BTreeMap<PartitionId, Recovered>, StorageError> {
-    let (_jobs, mut storages) = machine::open(drive, config, end == End::Clean)?;
+    let (mut jobs, mut storages) = machine::open(drive, config, end == End::Clean)?;
     let _mounted = drive.mount();
     let (files, mut connections) = (LoopFiles::new(drive), 0);
     let mut io = SimIo::new(MonotonicTime::ZERO, &mut connections);
@@ -182,9 +183,13 @@ fn recover(
     for (partition, topic) in place::log_directories(drive.path()) {
         let id = TopicPartition { topic: topic.unwrap_or(TOPIC), partition };
         let directory = place::directory(drive.path(), partition);
-        let (log, _) = storages[0].open_log(id, &directory, &config.log, &mut io)?;
+        let storage = &mut storages[usize::from(shard_of(TOPIC_NAME, partition, config).0)];
+        let (log, _) = storage.open_log(id, &directory, &config.log, &mut io)?;
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
-        let batches = read_all(&log, &mut io, &files)?;
+        let batches = read_all(&log, &mut io, &files, || {
+            jobs.take_new().for_each(|number| jobs.run(number));
+            storage.take_read().map(|(operation, result)| Completion::Read(operation, result))
+        })?;
         recovered.insert(partition, Recovered { topic, start, end, batches });
     }
     Ok(recovered)
@@ -194,6 +199,7 @@ fn read_all(
     log: &PartitionLog,
     io: &mut SimIo<'_>,
     files: &LoopFiles,
+    mut finish_in_background: impl FnMut() -> Option<Completion>,
 ) -> Result<Vec<u8>, StorageError> {
     let (mut from, end) = (log.log_start_offset(), log.log_end_offset());
     let mut out: Vec<Bytes> = Vec::new();
@@ -204,7 +210,7 @@ fn read_all(
                 log.submit_read(io, OperationId(0), &read);
                 let completion = match io.actions.pop() {
                     Some(Action::Transfer(transfer)) => files.files.borrow_mut().complete(transfer),
-                    _ => None,
+                    _ => finish_in_background(),
                 };
                 let Some(Completion::Read(_, Ok(bytes))) = completion else { break };
                 log.complete_disk_read(&read, bytes.freeze(), &mut out)?

@@ -22,11 +22,6 @@ pub(super) enum Gate {
     Open,
     /// The task waits for the log's writes in flight.
     Writes,
-    /// The task waits for its journal entry, which has not been assigned to a journal write yet.
-    JournalEntry,
-    /// The task waits until the journal group (one write of the journal) with this sequence number
-    /// is durable.
-    JournalGroup(u64),
 }
 
 #[derive(Debug)]
@@ -78,15 +73,6 @@ impl Background {
         !self.held.is_empty()
     }
 
-    /// Records that the log's pending journal entries are now in the journal write numbered
-    /// `sequence` or an earlier one. The tasks that waited for those entries now wait for that
-    /// write.
-    pub(super) fn journaled(&mut self, sequence: u64) {
-        for (gate, _) in self.held.iter_mut().filter(|(gate, _)| *gate == Gate::JournalEntry) {
-            *gate = Gate::JournalGroup(sequence);
-        }
-    }
-
     /// Queues the held tasks, up to the first that must still wait according to `is_open`. Nothing
     /// is queued while a deleted log occupies the directory.
     pub(super) fn release(&mut self, is_open: impl Fn(Gate) -> bool) {
@@ -94,15 +80,9 @@ impl Background {
             && self.held.front().is_some_and(|(gate, _)| *gate == Gate::Open || is_open(*gate))
             && let Some((_, task)) = self.held.pop_front()
         {
-            self.push_ahead(task);
+            self.queued += 1;
+            self.queue.push(task);
         }
-    }
-
-    /// Queues `task` at once, ahead of the tasks that are held back until a write or a journal
-    /// entry is done.
-    pub(super) fn push_ahead(&mut self, task: Task) {
-        self.queued += 1;
-        self.queue.push(task);
     }
 
     /// Withdraws the last queued change of the log start offset, with the `Task::Confirm` that
@@ -133,12 +113,9 @@ impl Background {
 }
 
 impl PartitionLog {
-    /// Returns the log start offset that would survive a crash: the lower of those in the log's
-    /// files and in its journal, if it has one. The files alone do not suffice, since replaying an
-    /// earlier restart or deletion rebuilds them from the journal.
+    /// Returns the log start offset that would survive a crash.
     pub(crate) fn stored_start_offset(&self) -> Offset {
-        let in_files = self.confirmed.start_offset.min(self.start_offset);
-        self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
+        self.confirmed.start_offset.min(self.start_offset)
     }
 
     /// Returns whether a crash could undo a truncation, a restart (emptying the log to begin at
@@ -189,8 +166,6 @@ impl PartitionLog {
                     self.segments.located(segment, end_offset, end_position);
                 }
                 Done::Sealed(segment) => self.segments.sealed(segment),
-                Done::Written => self.journaled.iter_mut().for_each(|log| log.file_written()),
-                Done::Synced => self.journaled.iter_mut().for_each(|log| log.is_syncing = false),
             }
         }
         Ok(())
@@ -198,7 +173,6 @@ impl PartitionLog {
 
     /// Blocks until every background task has run. No write or sync of the log may be in flight.
     pub(super) fn finish_background(&mut self) -> Result<(), StorageError> {
-        self.write_behind();
         self.segments.background.release(|_| true);
         drop(self.segments.background.queue.drain());
         self.poll_background()

@@ -228,6 +228,12 @@ impl Preparer {
         Queue::new(executor, self.tasks.clone(), notifier)
     }
 
+    /// Runs `job` on one of the threads for background tasks.
+    pub(in crate::cluster::storage) fn run(&self, job: Arc<dyn Job>) {
+        // The send cannot fail, because the threads outlive every sender.
+        let _ = self.tasks.send(job);
+    }
+
     pub(in crate::cluster::storage) fn order(
         &self,
         spec: SegmentSpec,

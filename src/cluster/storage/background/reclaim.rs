@@ -71,10 +71,11 @@ impl Reclaimer {
     }
 }
 
-/// Returns the total bytes that the process has written to segments.
+/// Returns the total bytes that the process has written to segments and journals.
 fn written_bytes() -> u64 {
     let counters = StorageCounters::global();
-    counters.get(Counter::PayloadBytes) + counters.get(Counter::PaddingBytes)
+    let written = [Counter::PayloadBytes, Counter::PaddingBytes, Counter::JournalBytes];
+    written.into_iter().map(|counter| counters.get(counter)).sum()
 }
 
 /// The number of bytes of expired segments that may be freed before the freeing thread pauses

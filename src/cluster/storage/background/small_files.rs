@@ -129,7 +129,7 @@ fn spare_path(path: &Path) -> PathBuf {
 
 /// Overwrites the file at `path` in place with `bytes`. Creates a new file if it is missing, or if
 /// a backup has a hard link to it.
-fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<File> {
+pub(in crate::cluster::storage) fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<File> {
     if fs::metadata(path).is_ok_and(|metadata| metadata.nlink() > 1) {
         fs::remove_file(path)?;
     }

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,13 +15,14 @@ use super::recycle::{SPARES_MAX, Spare};
 use super::small_files::SmallFiles;
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::allocation::{SegmentSpec, release_reservation};
+use crate::cluster::storage::disk::device;
 use crate::cluster::storage::disk::space::Allowance;
-use crate::cluster::storage::disk::{activity, device};
 use crate::cluster::storage::format::checkpoint::{self, RECOVERY_POINT_FILE};
 use crate::cluster::storage::format::index::Index;
 use crate::cluster::storage::format::log_start::{self, LogStart};
 use crate::cluster::storage::format::producer_state;
 use crate::cluster::storage::format::trailer::Trailers;
+use crate::cluster::storage::journal::link::Link;
 use crate::cluster::storage::segment::{
     find_batch, index_path, list_segments, remove_if_there, remove_segment, segment_path,
 };
@@ -45,6 +45,11 @@ pub(in crate::cluster::storage) enum Task {
         spec: SegmentSpec,
         syncs_names: bool,
     },
+    /// Durably creates the directory of a journaled log.
+    Link {
+        topic_id: TopicId,
+        link: Link,
+    },
     /// Renames a file that was created in advance to the name of the segment that now uses it.
     Rename {
         from: PathBuf,
@@ -63,7 +68,7 @@ pub(in crate::cluster::storage) enum Task {
         segment: Offset,
         bytes: u64,
     },
-    /// Writes batches to their segment, without a sync. Only the journal layout uses this.
+    /// Writes batches to their segment, without a sync. Only a copy from a journal uses this.
     Write {
         segment: Offset,
         position: u64,
@@ -71,11 +76,10 @@ pub(in crate::cluster::storage) enum Task {
         /// The pieces that follow `data`.
         more: Vec<Bytes>,
     },
-    /// Makes the writes so far durable, for a journal checkpoint. A log on `shared_device` skips
-    /// its own sync, because the checkpoint syncs that whole file system afterwards.
-    Sync {
-        shared_device: Option<u64>,
-    },
+    /// Closes the segment that [`Task::Write`] wrote last.
+    CloseSegment,
+    /// Makes these segments and any new file names durable, at the end of a copy from a journal.
+    Sync(Vec<Offset>),
     /// Makes these segments and the directory durable, for a log that begins to sync its appends.
     /// Recovery ends at the first gap, so a synced record needs all those before it.
     SyncUnsealed(Vec<Offset>),
@@ -156,8 +160,6 @@ pub(in crate::cluster::storage) enum Done {
     Restarted,
     Recycled(Vec<Spare>),
     Sealed(Offset),
-    Written,
-    Synced,
     Confirmed(Confirmed),
 }
 
@@ -198,12 +200,21 @@ impl Executor for LogFiles {
     type Done = Done;
 
     fn execute(&mut self, task: Task) -> Result<Done, StorageError> {
-        if matches!(task, Task::Sync { .. } | Task::Truncate(_)) {
+        if matches!(task, Task::Truncate(_)) {
             self.seal_deferred()?;
         }
         match task {
             Task::Create { topic_id, segment, spec, syncs_names } => {
                 self.create(topic_id, segment, spec, syncs_names).map(|()| Done::Unblocked)
+            }
+            Task::Link { topic_id, link } => {
+                let directory = &self.directory;
+                let made = fs::create_dir_all(directory);
+                made.map_err(StorageError::io("make the directory", directory))?;
+                checkpoint::store_metadata(directory, topic_id, None)?;
+                link.store(directory)?;
+                self.has_unsynced_directory = true;
+                self.sync_names().map(|()| Done::Unblocked)
             }
             Task::Rename { from, segment } => {
                 // Recovery begins at the segment with the lowest name, so the first segment's name
@@ -233,9 +244,13 @@ impl Executor for LogFiles {
                 Ok(Done::Nothing)
             }
             Task::Write { segment, position, data, more } => {
-                self.write(segment, position, &data, &more).map(|()| Done::Written)
+                self.write(segment, position, &data, &more).map(|()| Done::Nothing)
             }
-            Task::Sync { shared_device } => self.sync_written(shared_device).map(|()| Done::Synced),
+            Task::CloseSegment => {
+                self.writing = None;
+                Ok(Done::Nothing)
+            }
+            Task::Sync(segments) => self.sync_written(&segments).map(|()| Done::Nothing),
             Task::Confirm(confirmed) => Ok(Done::Confirmed(confirmed)),
             Task::SyncUnsealed(segments) => {
                 self.sync_segments(&segments)?;
@@ -343,8 +358,7 @@ impl LogFiles {
         }
         spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
         // A log that defers its syncs gets a `log-start-offset` file that can be overwritten
-        // without a sync. Without `syncs_names`, as under the journal, the file names are synced
-        // later.
+        // without a sync. Without `syncs_names`, the file names are synced later.
         if spec.defers_syncs && syncs_names {
             let start = LogStart { offset: segment, first_segment: Some(segment) };
             log_start::create_unsynced(directory, start)?;
@@ -389,38 +403,19 @@ impl LogFiles {
                     self.sync_names()?;
                 }
                 self.has_unsynced_names |= is_new;
-                device::open_segment(&path, is_new, self.spec.direct)?
+                device::open_segment(&path, is_new, false)?
             }
         };
         let end = write_pieces(&file, position, data, more);
         let end = end.map_err(StorageError::io("write the log", &path))?;
-        if self.spec.direct {
-            activity::count_completion();
-        } else {
-            start_write_back(&file, end);
-        }
+        start_write_back(&file, end);
         self.writing = Some((segment, file));
         Ok(())
     }
 
-    /// Closes the segment that was written last. [`Task::Sync`] does not cover it any more.
-    pub(in crate::cluster::storage) fn close_segment(&mut self) {
-        self.writing = None;
-    }
-
-    /// Syncs the segment that was written last and any new file names, unless the log is on
-    /// `shared_device`, whose whole file system the caller syncs. Earlier segments were synced
-    /// after their roll.
-    fn sync_written(&mut self, shared_device: Option<u64>) -> Result<(), StorageError> {
-        let is_on =
-            |device| fs::metadata(&self.directory).is_ok_and(|metadata| metadata.dev() == device);
-        if shared_device.is_some_and(is_on) {
-            self.writing = None;
-            return Ok(());
-        }
-        if let Some((segment, file)) = self.writing.take() {
-            sync(&file, &self.path(segment))?;
-        }
+    /// Syncs `segments` and any new file names.
+    fn sync_written(&mut self, segments: &[Offset]) -> Result<(), StorageError> {
+        self.sync_segments(segments)?;
         if self.has_unsynced_names { self.sync_names() } else { Ok(()) }
     }
 
@@ -519,10 +514,7 @@ impl LogFiles {
     /// were synced after the roll.
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
-        self.sync_segments(unsealed)?;
-        if self.has_unsynced_names {
-            self.sync_names()?;
-        }
+        self.sync_written(unsealed)?;
         self.store_checkpoint(log_start::FILE, &start.text())
     }
 

@@ -14,21 +14,9 @@ thread_local! {
     static ATTACHED: RefCell<Option<Arc<DiskActivity>>> = const { RefCell::new(None) };
 }
 
-/// The disk that has to make progress for a wait to end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Disk {
-    /// The disk of the data directory.
-    Data,
-    /// The disk of the journals, which may be the same as the data disk.
-    Journal,
-    /// Either disk. An event loop uses this, because it cannot say which call blocks it.
-    Either,
-}
-
 /// Identifies one uninterrupted wait. A waiter that makes progress gets a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct WaitId {
-    pub(crate) disk: Disk,
     pub(super) waiter: u64,
     pub(super) sequence: u64,
 }
@@ -46,7 +34,6 @@ pub(crate) struct DiskActivity {
 /// The part of a [`Waiter`] that other threads read.
 #[derive(Debug)]
 struct Slot {
-    disk: Disk,
     waiter: u64,
     sequence: AtomicU64,
 }
@@ -57,11 +44,11 @@ impl DiskActivity {
         ATTACHED.set(Some(self));
     }
 
-    /// Registers a log, a journal or an event loop as something that may wait for `disk`, until the
+    /// Registers a log, a journal or an event loop as something that may wait for the disk, until the
     /// result is dropped.
-    pub(crate) fn waiter(&self, disk: Disk) -> Waiter {
+    pub(crate) fn waiter(&self) -> Waiter {
         let waiter = self.next_waiter.fetch_add(1, Ordering::Relaxed);
-        let slot = Arc::new(Slot { disk, waiter, sequence: AtomicU64::new(NOT_WAITING) });
+        let slot = Arc::new(Slot { waiter, sequence: AtomicU64::new(NOT_WAITING) });
         let mut slots = lock(&self.slots);
         if slots.len() == slots.capacity() {
             slots.retain(|slot| slot.strong_count() > 0);
@@ -74,7 +61,7 @@ impl DiskActivity {
     pub(crate) fn waits(&self) -> Vec<WaitId> {
         let wait_in = |slot: Arc<Slot>| {
             let sequence = slot.sequence.load(Ordering::Relaxed);
-            let wait = WaitId { disk: slot.disk, waiter: slot.waiter, sequence };
+            let wait = WaitId { waiter: slot.waiter, sequence };
             (sequence != NOT_WAITING).then_some(wait)
         };
         lock(&self.slots).iter().filter_map(Weak::upgrade).filter_map(wait_in).collect()
@@ -138,7 +125,7 @@ mod tests {
     #[test]
     fn a_wait_keeps_its_id_until_it_ends_or_restarts() {
         let activity = DiskActivity::default();
-        let mut waiter = activity.waiter(Disk::Data);
+        let mut waiter = activity.waiter();
         assert_eq!(activity.waits(), []);
         waiter.set(true);
         let first = activity.waits();
@@ -157,7 +144,7 @@ mod tests {
     #[test]
     fn dropped_waiters_do_not_accumulate() {
         let activity = DiskActivity::default();
-        (0..1000).for_each(|_| drop(activity.waiter(Disk::Data)));
+        (0..1000).for_each(|_| drop(activity.waiter()));
         assert!(lock(&activity.slots).len() < 10);
     }
 }

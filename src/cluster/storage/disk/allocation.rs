@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::space::{self, Allowance};
-use super::{activity, device};
+use super::{activity, device, reserve};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
 use crate::cluster::storage::memory::aligned::Chunk;
@@ -232,6 +233,27 @@ impl SegmentSpec {
     ) -> io::Result<()> {
         file.set_len(self.group_end(end_position))
     }
+}
+
+/// Durably allocates the first `bytes` of the journal's data file at `path`. If the disk cannot spare
+/// them, allocates only the range `margin`, if necessary from the file `disk-reserve`.
+pub(in crate::cluster::storage) fn allocate_journal(
+    file: &File,
+    path: &Path,
+    bytes: u64,
+    margin: Range<u64>,
+) -> io::Result<()> {
+    let allocate = |range: Range<u64>| {
+        let length = range.end - range.start;
+        match rustix::fs::fallocate(file, FallocateFlags::empty(), range.start, length) {
+            Ok(()) | Err(Errno::OPNOTSUPP) => Ok(()),
+            Err(error) => Err(io::Error::from(error)),
+        }
+    };
+    if !space::may_reserve(file, bytes) || allocate(0..bytes).is_err() {
+        reserve::with_space(path, space::is_full, || allocate(margin.clone()))?;
+    }
+    device::sync_all(file)
 }
 
 /// Frees the blocks that are reserved beyond the end of `file`.

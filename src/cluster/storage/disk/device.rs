@@ -127,8 +127,8 @@ pub(in crate::cluster::storage) fn open_segment(
     Ok(file)
 }
 
-/// Calls fsync(2). Every blocking sync of the storage code goes through this function,
-/// [`sync_data`] or [`sync_file_system`], so that the crash tests' simulated disk sees it.
+/// Calls fsync(2). Every blocking sync of the storage code goes through this function or
+/// [`sync_data`], so that the crash tests' simulated disk sees it.
 pub(in crate::cluster::storage) fn sync_all(file: &File) -> io::Result<()> {
     sync(file, File::sync_all)
 }
@@ -136,20 +136,6 @@ pub(in crate::cluster::storage) fn sync_all(file: &File) -> io::Result<()> {
 /// Calls fdatasync(2).
 pub(in crate::cluster::storage) fn sync_data(file: &File) -> io::Result<()> {
     sync(file, File::sync_data)
-}
-
-/// Calls syncfs(2) on the file system that holds `directory`. An fsync(2) then flushes the device
-/// once more, because ext4 without a journal writes metadata after the flush of syncfs.
-pub(in crate::cluster::storage) fn sync_file_system(directory: &File) -> io::Result<()> {
-    #[cfg(test)]
-    if crate::cluster::storage::tests::power::intercept_file_system_sync() {
-        return Ok(());
-    }
-    if let Some(disk) = substitute::current() {
-        return disk.sync_file_system();
-    }
-    rustix::fs::syncfs(directory)?;
-    directory.sync_all().inspect(|()| activity::count_completion())
 }
 
 fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {

@@ -147,13 +147,10 @@ pub(in crate::cluster::storage) fn require(file: &File, bytes: u64) -> io::Resul
     }
 }
 
-/// Returns the bytes that `directory` could hold if both it and `other` were emptied, or `None` if
-/// that is unknown.
-pub(in crate::cluster::storage) fn attainable_bytes(directory: &Path, other: &Path) -> Option<u64> {
-    let device = fs::metadata(directory).ok()?.dev();
-    let own = if directory.starts_with(other) { 0 } else { used_bytes(directory, device) };
-    let used = own + used_bytes(other, device);
-    Some(free_bytes(&statvfs(directory).ok()?).saturating_add(used))
+/// Returns the size in bytes of the file system of `path`, or `u64::MAX` if it has no known limit.
+pub(in crate::cluster::storage) fn size_bytes(path: &Path) -> u64 {
+    let space = statvfs(path).ok().filter(|space| space.f_blocks > 0);
+    space.map_or(u64::MAX, |space| space.f_blocks.saturating_mul(space.f_frsize))
 }
 
 pub(in crate::cluster::storage) fn no_space() -> io::Error {
@@ -171,17 +168,6 @@ fn free_bytes(space: &StatVfs) -> u64 {
 
 fn allocated_bytes(metadata: &fs::Metadata) -> u64 {
     metadata.blocks() * 512
-}
-
-/// Returns the bytes allocated to the files below `directory` that are on `device`.
-fn used_bytes(directory: &Path, device: u64) -> u64 {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let size = |entry: fs::DirEntry| match entry.metadata() {
-        Ok(metadata) if metadata.is_dir() => used_bytes(&entry.path(), device),
-        Ok(metadata) if metadata.dev() == device => allocated_bytes(&metadata),
-        _ => 0,
-    };
-    entries.map(size).sum()
 }
 
 #[cfg(test)]

@@ -9,7 +9,6 @@ use std::rc::Rc;
 /// installed.
 pub(in crate::cluster::storage) trait Substitute {
     fn sync(&self, file: &File) -> io::Result<()>;
-    fn sync_file_system(&self) -> io::Result<()>;
     /// Fails if the disk has no space for a new file.
     fn check_space(&self) -> io::Result<()>;
     /// Returns the free bytes, if the disk has a size.

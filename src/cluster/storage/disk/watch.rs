@@ -10,20 +10,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::activity::{Disk, DiskActivity, WaitId};
+use super::activity::{DiskActivity, WaitId};
 
 /// The longest wait on a device that still completes requests, as a multiple of
 /// `replica.lag.time.max.ms`. A bound is needed because a frozen file system can share a busy
 /// device.
 pub(crate) const LAG_LIMITS_MAX: u32 = 10;
-
-/// The kernel's counts of completed requests on the data and journal devices. Each is `None` if it
-/// cannot be read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct DeviceCompletions {
-    pub(crate) data: Option<u64>,
-    pub(crate) journal: Option<u64>,
-}
 
 /// Why a disk counts as hung.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +31,7 @@ pub(crate) enum Hang {
 pub(crate) struct DiskWatch {
     lag_limit: Duration,
     waits: BTreeMap<WaitId, Wait>,
-    data: Progress,
-    journal: Progress,
+    device: Progress,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,38 +65,32 @@ impl Progress {
 
 impl DiskWatch {
     pub(crate) fn new(lag_limit: Duration) -> DiskWatch {
-        let (data, journal) = Default::default();
-        DiskWatch { lag_limit, waits: BTreeMap::new(), data, journal }
+        DiskWatch { lag_limit, waits: BTreeMap::new(), device: Progress::default() }
     }
 
     /// Takes a reading, at least `pause` after the last, and returns why the disk is hung, if it is.
     /// Only the pauses count, so that the disk is not blamed for the time that the process was
     /// suspended. A hang is therefore found up to two pauses late, and never early.
+    ///
+    /// `of_device` is the kernel's count of the device's completed requests, if it can be read.
     pub(crate) fn observe(
         &mut self,
         activity: &DiskActivity,
-        devices: DeviceCompletions,
+        of_device: Option<u64>,
         pause: Duration,
     ) -> Option<Hang> {
-        let of_broker = activity.completions();
-        self.data.observe(devices.data, of_broker, pause);
-        self.journal.observe(devices.journal, of_broker, pause);
+        self.device.observe(of_device, activity.completions(), pause);
         let aged = |id: WaitId| {
             let Some(earlier) = self.waits.get(&id) else { return (id, Wait::default()) };
             let age = earlier.age + pause;
-            (id, Wait { age, hang: earlier.hang.or_else(|| self.judge(id.disk, age)) })
+            (id, Wait { age, hang: earlier.hang.or_else(|| self.judge(age)) })
         };
         self.waits = activity.waits().into_iter().map(aged).collect();
         self.waits.values().find_map(|wait| wait.hang)
     }
 
-    fn judge(&self, disk: Disk, age: Duration) -> Option<Hang> {
-        let idle = match disk {
-            Disk::Data => self.data.idle,
-            Disk::Journal => self.journal.idle,
-            Disk::Either => self.data.idle.min(self.journal.idle),
-        };
-        if age.min(idle) >= self.lag_limit {
+    fn judge(&self, age: Duration) -> Option<Hang> {
+        if age.min(self.device.idle) >= self.lag_limit {
             return Some(Hang::NoProgress);
         }
         (age >= self.lag_limit.saturating_mul(LAG_LIMITS_MAX)).then_some(Hang::Overdue)
@@ -123,16 +108,12 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     /// Returns the seconds at which the disk counts as hung, with a `replica.lag.time.max.ms` of 3
-    /// s. An acknowledgement waits for `disk` during the seconds `waiting`, and `second_passes`
+    /// s. An acknowledgement waits during the seconds `waiting`, and `second_passes`
     /// returns the device counters at each second.
-    fn hung_at(
-        disk: Disk,
-        waiting: Range<u64>,
-        second_passes: impl Fn(u64) -> DeviceCompletions,
-    ) -> Vec<u64> {
+    fn hung_at(waiting: Range<u64>, second_passes: impl Fn(u64) -> Option<u64>) -> Vec<u64> {
         let activity = Arc::new(DiskActivity::default());
         Arc::clone(&activity).attach();
-        let (mut watch, mut waiter) = (DiskWatch::new(3 * SECOND), activity.waiter(disk));
+        let (mut watch, mut waiter) = (DiskWatch::new(3 * SECOND), activity.waiter());
         let is_hung = |second: &u64| {
             waiter.set(waiting.contains(second));
             watch.observe(&activity, second_passes(*second), SECOND).is_some()
@@ -140,73 +121,54 @@ mod tests {
         (0..50).filter(is_hung).collect()
     }
 
-    fn one_device(completions: u64) -> DeviceCompletions {
-        DeviceCompletions { data: Some(completions), journal: Some(completions) }
-    }
-
     #[test]
     fn a_stopped_device_is_hung_from_the_lag_limit_until_the_wait_ends() {
-        assert_eq!(hung_at(Disk::Data, 0..0, |_| one_device(7)), [0; 0]);
-        assert_eq!(hung_at(Disk::Data, 5..8, |_| one_device(7)), [0; 0]);
-        assert_eq!(hung_at(Disk::Data, 5..10, |_| one_device(7)), [8, 9]);
+        assert_eq!(hung_at(0..0, |_| Some(7)), [0; 0]);
+        assert_eq!(hung_at(5..8, |_| Some(7)), [0; 0]);
+        assert_eq!(hung_at(5..10, |_| Some(7)), [8, 9]);
     }
 
     #[test]
     fn a_device_is_hung_only_if_its_pause_reaches_the_lag_limit() {
-        assert_eq!(hung_at(Disk::Data, 0..20, |second| one_device(second / 3)), [0; 0]);
-        assert_eq!(hung_at(Disk::Data, 0..5, |second| one_device(second / 4)), [3, 4]);
-        assert_eq!(hung_at(Disk::Data, 0..15, |second| one_device(second.min(10))), [13, 14]);
+        assert_eq!(hung_at(0..20, |second| Some(second / 3)), [0; 0]);
+        assert_eq!(hung_at(0..5, |second| Some(second / 4)), [3, 4]);
+        assert_eq!(hung_at(0..15, |second| Some(second.min(10))), [13, 14]);
     }
 
     #[test]
     fn a_busy_device_is_hung_after_ten_lag_limits() {
-        assert_eq!(hung_at(Disk::Data, 5..35, one_device), [0; 0]);
-        assert_eq!(hung_at(Disk::Data, 5..37, one_device), [35, 36]);
+        assert_eq!(hung_at(5..35, Some), [0; 0]);
+        assert_eq!(hung_at(5..37, Some), [35, 36]);
     }
 
     #[test]
     fn other_requests_do_not_end_a_hang() {
-        assert_eq!(hung_at(Disk::Data, 0..7, |second| one_device(second.max(4))), [3, 4, 5, 6]);
-    }
-
-    #[test]
-    fn a_wait_is_judged_by_its_own_device() {
-        let busy_data = |second| DeviceCompletions { data: Some(second), journal: Some(1) };
-        let busy_journal = |second| DeviceCompletions { data: Some(1), journal: Some(second) };
-        for (disk, beside_busy_data, beside_busy_journal) in [
-            (Disk::Data, vec![], vec![3]),
-            (Disk::Journal, vec![3], vec![]),
-            (Disk::Either, vec![], vec![]),
-        ] {
-            assert_eq!(hung_at(disk, 0..4, busy_data), beside_busy_data, "{disk:?}");
-            assert_eq!(hung_at(disk, 0..4, busy_journal), beside_busy_journal, "{disk:?}");
-        }
-        assert_eq!(hung_at(Disk::Either, 0..4, |_| one_device(1)), [3]);
+        assert_eq!(hung_at(0..7, |second| Some(second.max(4))), [3, 4, 5, 6]);
     }
 
     #[test]
     fn the_brokers_completions_count_only_without_counters() {
-        let completing = |counters: DeviceCompletions| {
+        let completing = |counters: Option<u64>| {
             move |_| {
                 count_completion();
                 counters
             }
         };
-        let unreadable = DeviceCompletions::default();
-        assert_eq!(hung_at(Disk::Data, 0..4, |_| unreadable), [3]);
-        assert_eq!(hung_at(Disk::Data, 0..31, completing(unreadable)), [30]);
-        assert_eq!(hung_at(Disk::Data, 0..4, completing(one_device(1))), [3]);
+        let unreadable = None;
+        assert_eq!(hung_at(0..4, |_| unreadable), [3]);
+        assert_eq!(hung_at(0..31, completing(unreadable)), [30]);
+        assert_eq!(hung_at(0..4, completing(Some(1))), [3]);
     }
 
     #[test]
     fn a_log_that_progresses_neither_hangs_nor_hides_one_that_is_stuck() {
         let activity = DiskActivity::default();
-        let [mut progressing, mut stuck] = [Disk::Data; 2].map(|disk| activity.waiter(disk));
+        let [mut progressing, mut stuck] = [activity.waiter(), activity.waiter()];
         let mut watch = DiskWatch::new(SECOND);
         let hang_at = |second: u64| {
             progressing.restart();
             stuck.set(second >= 20);
-            Some((second, watch.observe(&activity, one_device(second), SECOND)?))
+            Some((second, watch.observe(&activity, Some(second), SECOND)?))
         };
         assert_eq!((0..50).find_map(hang_at), Some((30, Hang::Overdue)));
     }

@@ -57,7 +57,7 @@ pub(in crate::cluster::storage) fn remove(directory: &Path) -> Result<(), Storag
     remove_if_there(&directory.join(FILE))
 }
 
-fn parse(text: &str) -> Option<Producers> {
+pub(in crate::cluster::storage) fn parse(text: &str) -> Option<Producers> {
     let mut lines = text.strip_suffix('\n')?.lines();
     lines.next().filter(|version| *version == VERSION)?;
     let (end_offset, forgotten_below) = lines.next()?.split_once(' ')?;

@@ -7,19 +7,21 @@ use std::path::Path;
 use super::checkpoint::{EPOCHS_FILE, METADATA_FILE, METADATA_VERSION, RECOVERY_POINT_FILE};
 use super::{index, log_start, producer_state};
 use crate::cluster::storage::close::CLEAN_SHUTDOWN_FILE;
-use crate::cluster::storage::journal::location::Location;
+use crate::cluster::storage::journal::{files, link};
+use crate::cluster::storage::ring::location::Location;
 use crate::cluster::storage::segment::list_names;
 use crate::cluster::storage::{METADATA_COPY_FILE, StorageError, is_log};
 use crate::kafka::types::Format;
 
 /// The text files of a log. Each begins with a line that holds its format version.
-const TEXT_FILES: [&str; 6] = [
+const TEXT_FILES: [&str; 7] = [
     METADATA_FILE,
     EPOCHS_FILE,
     RECOVERY_POINT_FILE,
     CLEAN_SHUTDOWN_FILE,
     producer_state::FILE,
     log_start::FILE,
+    link::FILE,
 ];
 
 /// Checks the format versions of every log and journal of a broker, without changing anything.
@@ -32,6 +34,7 @@ pub(crate) fn check_versions(
     check_text(&data_directory.join(METADATA_COPY_FILE))?;
     let logs = names.iter().map(|name| data_directory.join(name));
     logs.filter(|directory| is_log(directory)).try_for_each(|log| check_log(&log))?;
+    files::check_versions(data_directory)?;
     Location::find(data_directory, journal_directory)?.check_versions()
 }
 
@@ -67,7 +70,7 @@ pub(in crate::cluster::storage) fn check(
     checked.map_err(|error| StorageError::Config(format!("{}: {error}", path.display())))
 }
 
-fn head(path: &Path) -> Vec<u8> {
+pub(in crate::cluster::storage) fn head(path: &Path) -> Vec<u8> {
     let mut head = Vec::new();
     let _ = File::open(path).and_then(|file| file.take(32).read_to_end(&mut head));
     head

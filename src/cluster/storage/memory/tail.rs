@@ -340,10 +340,10 @@ impl Tail {
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
     }
 
-    /// Returns whether [`Tail::forget_oldest`] is held up by batches that have not been handed out
-    /// for writing yet.
-    pub(in crate::cluster::storage) fn is_held_by_unissued(&self) -> bool {
-        self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
+    /// Counts all batches as handed out for writing, after they were copied to a journal.
+    pub(in crate::cluster::storage) fn issue_all(&mut self) {
+        let chunk = self.first_chunk + self.chunks.len() as u64 - 1;
+        self.unissued = Cursor { chunk, byte: self.active().memory.filled() };
     }
 
     /// Returns the batches from offset `from` on, each with its end offset. All of them must have

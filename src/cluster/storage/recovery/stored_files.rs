@@ -132,7 +132,10 @@ fn read_all(
     Ok(files)
 }
 
-fn crc_of(path: &Path, range: Range<u64>) -> Result<u32, StorageError> {
+pub(in crate::cluster::storage) fn crc_of(
+    path: &Path,
+    range: Range<u64>,
+) -> Result<u32, StorageError> {
     if range.is_empty() {
         return Ok(0);
     }

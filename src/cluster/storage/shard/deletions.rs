@@ -2,7 +2,7 @@
 //!
 //! A directory is renamed, which frees its name, and then removed. This is done for one log at a
 //! time, so that deleting a large topic leaves the device to the other logs. A rename is urgent if
-//! a new log or a journal checkpoint waits for it. Urgent renames go first, and share one sync.
+//! a new log waits for it. Urgent renames go first, and share one sync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -11,6 +11,8 @@ use std::sync::Arc;
 use crate::cluster::storage::background::queue::{Executor, Notifier, Queue};
 use crate::cluster::storage::background::tasks::LogFiles;
 use crate::cluster::storage::disk::device;
+use crate::cluster::storage::journal::home::Home;
+use crate::cluster::storage::journal::store::Store;
 use crate::cluster::storage::{Preparer, StorageError, delete};
 use crate::kafka::types::TopicPartition;
 use crate::runtime::engine::Waker;
@@ -19,9 +21,8 @@ use crate::runtime::engine::Waker;
 pub(super) struct Deletion {
     pub(super) directory: PathBuf,
     pub(super) queue: Arc<Queue<LogFiles>>,
-    /// The sequence number of the journal write that records the deletion. That write must be
-    /// durable before the directory is used again.
-    pub(super) sequence: Option<u64>,
+    /// The journal that holds the log's batches, which it drops once the directory is gone.
+    pub(super) journal: Option<(Arc<Store>, Arc<Home>)>,
 }
 
 #[derive(Debug)]
@@ -34,13 +35,17 @@ impl Executor for Renamer {
     fn execute(&mut self, logs: Vec<Deletion>) -> Result<Vec<PathBuf>, StorageError> {
         let rename = |log: &Deletion| {
             // Wait for any task of the log that is still running. Its result no longer matters.
-            log.queue.drain().close_segment();
+            drop(log.queue.drain());
+            log.journal.iter().for_each(|(_, home)| home.release());
             delete::rename_deleted(&log.directory)
         };
         let renamed = logs.iter().map(rename).collect::<Result<Vec<_>, _>>()?;
         let parents: BTreeSet<_> = renamed.iter().filter_map(|path| path.parent()).collect();
         for parent in parents.into_iter().filter(|parent| !parent.as_os_str().is_empty()) {
             device::sync_directory(parent)?;
+        }
+        for (store, home) in logs.iter().filter_map(|log| log.journal.as_ref()) {
+            store.forget(home.id);
         }
         Ok(renamed)
     }
@@ -62,14 +67,10 @@ impl Executor for Remover {
 pub(super) struct Deletions {
     renamer: Arc<Queue<Renamer>>,
     remover: Arc<Queue<Remover>>,
-    /// The deletions that have not started, and that no new log or journal checkpoint waits for.
+    /// The deletions that have not started, and that no new log waits for.
     waiting: BTreeMap<PathBuf, Deletion>,
     urgent: Vec<Deletion>,
     renaming: Vec<Deletion>,
-    is_renaming_urgent: bool,
-    /// The directories that are already renamed. Each stays here until the journal write that
-    /// records its deletion is durable too.
-    renamed: Vec<(PathBuf, Option<u64>)>,
     /// The number of removals queued with `remover`.
     removals: usize,
     /// For each directory, the number of its unfinished deletions and the new log that waits for
@@ -86,18 +87,17 @@ impl Deletions {
             waiting: BTreeMap::new(),
             urgent: Vec::new(),
             renaming: Vec::new(),
-            is_renaming_urgent: false,
-            renamed: Vec::new(),
             removals: 0,
             directories: BTreeMap::new(),
         }
     }
 
-    pub(super) fn push(&mut self, deletion: Deletion, is_urgent: bool) {
+    pub(super) fn push(&mut self, deletion: Deletion) {
         deletion.queue.cancel();
+        deletion.journal.iter().for_each(|(_, home)| home.doom());
         let (count, _) = self.directories.entry(deletion.directory.clone()).or_default();
         *count += 1;
-        if is_urgent || *count > 1 {
+        if *count > 1 {
             self.urgent.push(deletion);
         } else {
             self.waiting.insert(deletion.directory.clone(), deletion);
@@ -109,42 +109,30 @@ impl Deletions {
     }
 
     /// Arranges for the new log `successor` to be reported as ready once the deleted log's
-    /// `directory` is gone. Returns whether that has made the deletion urgent, so that it goes
-    /// first.
-    pub(super) fn await_directory(&mut self, directory: &Path, successor: TopicPartition) -> bool {
+    /// `directory` is gone, and lets that deletion go first.
+    pub(super) fn await_directory(&mut self, directory: &Path, successor: TopicPartition) {
         if let Some((_, waiting)) = self.directories.get_mut(directory) {
             *waiting = Some(successor);
         }
-        if let Some(deletion) = self.waiting.remove(directory) {
-            self.urgent.push(deletion);
-            return true;
-        }
-        let is_hurried = !self.is_renaming_urgent
-            && self.renaming.iter().any(|deletion| deletion.directory == directory);
-        self.is_renaming_urgent |= is_hurried;
-        is_hurried
-    }
-
-    /// Returns whether a new log or a journal checkpoint is waiting for a deleted log's directory
-    /// to be durably renamed.
-    pub(super) fn has_urgent(&self) -> bool {
-        !self.urgent.is_empty() || self.is_renaming_urgent
+        self.urgent.extend(self.waiting.remove(directory));
     }
 
     /// Applies finished renames and removals, and starts the next. Pushes the logs whose directory
     /// has become free to `ready`.
-    pub(super) fn advance(
-        &mut self,
-        durable_sequence: u64,
-        ready: &mut Vec<TopicPartition>,
-    ) -> Result<(), StorageError> {
+    pub(super) fn advance(&mut self, ready: &mut Vec<TopicPartition>) -> Result<(), StorageError> {
         if let Some(paths) = self.renamer.take_result().transpose()? {
             self.removals += paths.len();
             paths.into_iter().for_each(|path| self.remover.push(path));
-            self.renamed.extend(
-                self.renaming.drain(..).map(|deletion| (deletion.directory, deletion.sequence)),
-            );
-            self.is_renaming_urgent = false;
+            for Deletion { directory, .. } in self.renaming.drain(..) {
+                let Some((count, successor)) = self.directories.get_mut(&directory) else {
+                    continue;
+                };
+                *count -= 1;
+                if *count == 0 {
+                    ready.extend(*successor);
+                    self.directories.remove(&directory);
+                }
+            }
         }
         while self.remover.take_result().transpose()?.is_some() {
             self.removals -= 1;
@@ -152,26 +140,12 @@ impl Deletions {
         if self.renaming.is_empty() {
             self.start_renaming();
         }
-        self.renamed.retain(|(directory, sequence)| {
-            if sequence.is_some_and(|sequence| sequence >= durable_sequence) {
-                return true;
-            }
-            if let Some((count, successor)) = self.directories.get_mut(directory) {
-                *count -= 1;
-                if *count == 0 {
-                    ready.extend(*successor);
-                    self.directories.remove(directory);
-                }
-            }
-            false
-        });
         Ok(())
     }
 
     fn start_renaming(&mut self) {
-        self.is_renaming_urgent = !self.urgent.is_empty();
         self.renaming.append(&mut self.urgent);
-        if !self.is_renaming_urgent && self.removals == 0 {
+        if self.renaming.is_empty() && self.removals == 0 {
             self.renaming.extend(self.waiting.pop_first().map(|(_, deletion)| deletion));
         }
         if !self.renaming.is_empty() {
@@ -185,7 +159,7 @@ impl Deletions {
         while !self.directories.is_empty() || self.removals > 0 {
             drop(self.renamer.drain());
             drop(self.remover.drain());
-            self.advance(u64::MAX, &mut Vec::new())?;
+            self.advance(&mut Vec::new())?;
         }
         Ok(())
     }

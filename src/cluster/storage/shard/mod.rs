@@ -4,9 +4,7 @@
 //! After each batch of events the shard calls [`ShardStorage::start_writes`] for every log it has
 //! changed, then [`ShardStorage::commit`], and repeats both for the logs that `commit` names.
 
-mod checkpoints;
 mod deletions;
-mod file_system;
 mod startup;
 
 use std::collections::VecDeque;
@@ -14,23 +12,21 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-use self::checkpoints::{Checkpoints, LOGS_PER_SHARED_SYNC, Progress, Step};
 use self::deletions::{Deletion, Deletions};
-use self::file_system::FileSystemSyncs;
 use self::startup::{Started, Startup};
 use super::background::queue::{Notifier, lock};
 use super::disk::allocation::SegmentSpec;
 use super::disk::device;
 use super::format::trailer::Key;
-use super::journal::{Change, Entry, Journal};
+use super::journal::Journal;
+use super::journal::link::Link;
 use super::memory::aligned::Pool;
 use super::memory::tail::SPLICED_BYTES_MIN;
 use super::open::{LogOptions, segment_spec};
-use super::{PartitionLog, Preparer, Recovery, StorageError, validate};
+use super::{FinishedRead, Journals, PartitionLog, Preparer, Recovery, StorageError, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::types::{
@@ -42,10 +38,6 @@ use crate::runtime::engine::{FrameBuffer, Io, OperationId};
 
 /// The bytes that fallocate reserves for a log's first records.
 const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
-
-/// The time without a new entry after which a journal is checkpointed, so that the logs' own
-/// segment files hold all its records.
-const IDLE: Duration = Duration::from_millis(500);
 
 /// The parameters for opening a broker's storage.
 pub(crate) struct StorageOptions<'a> {
@@ -62,13 +54,15 @@ pub(crate) struct StorageOptions<'a> {
 }
 
 impl StorageOptions<'_> {
-    /// Replays the journals, and returns each shard's storage with a warning for each damage found.
+    /// Recovers the journals, and returns each shard's storage with a warning for each damage found.
     /// The call blocks.
     ///
     /// On a full disk the start is left incomplete. [`ShardStorage::open_log`] then tries again,
     /// and fails while the disk stays full.
     pub(crate) fn open(&self) -> Result<(Vec<ShardStorage>, Vec<String>), StorageError> {
         let startup = Arc::new(Mutex::new(Startup::begin(self)?));
+        let journals = lock(&startup).journals.clone();
+        let has_lost_records = lock(&startup).has_lost_records;
         let shard = |index: usize| {
             let (notify, notified) = unbounded();
             let mut shard = ShardStorage {
@@ -82,11 +76,10 @@ impl StorageOptions<'_> {
                 notify,
                 notified,
                 journal: None,
-                shared_syncs: None,
+                journals: journals.clone(),
+                has_lost_records,
                 awaiting: VecDeque::new(),
-                checkpoints: Checkpoints::default(),
                 deletions: None,
-                idle_at: None,
                 failure: None,
             };
             shard.take_started();
@@ -105,8 +98,7 @@ pub(crate) struct ShardStorage {
     mode: DurabilityMode,
     /// The shared start-up state and this shard's index, until the start is complete.
     startup: Option<(Arc<Mutex<Startup>>, usize)>,
-    /// What the start-up prepared for this shard. Its files become `journal` and `shared_syncs`
-    /// only when the first log is opened, since they need the event loop.
+    /// What the start-up prepared for this shard. Its journal becomes `journal` on the event loop.
     started: Started,
     preparer: Preparer,
     pool: Arc<Pool>,
@@ -114,16 +106,14 @@ pub(crate) struct ShardStorage {
     notify: Sender<TopicPartition>,
     notified: Receiver<TopicPartition>,
     journal: Option<Journal>,
-    shared_syncs: Option<FileSystemSyncs>,
+    pub(crate) journals: Journals,
+    /// Whether the start-up found that a damaged journal has lost records.
+    pub(crate) has_lost_records: bool,
     /// The logs that wait for a journal write to become durable, each with that write's sequence
     /// number, in ascending order.
     awaiting: VecDeque<(u64, TopicPartition)>,
-    checkpoints: Checkpoints,
     /// The background deletions; `None` until the first log is deleted.
     deletions: Option<Deletions>,
-    /// The time at which the journal will have had no new entry for `IDLE`, and is checkpointed;
-    /// `None` if that time has passed.
-    idle_at: Option<MonotonicTime>,
     /// The first error of a journal completion, which the next `commit` returns.
     failure: Option<StorageError>,
 }
@@ -198,14 +188,13 @@ impl ShardStorage {
     ) -> Result<(PartitionLog, Recovery), StorageError> {
         validate(config)?;
         self.finish_start(io.now(), &mut Vec::new())?;
-        if let Some(journal) = self.started.journal.take() {
-            self.journal = Some(journal.start(&self.preparer, io));
-        }
-        if let Some(file_system) = self.started.file_system.take() {
-            self.shared_syncs = Some(file_system.start(&self.preparer, io.waker()));
-            self.checkpoints.logs_per_shared_sync = Some(LOGS_PER_SHARED_SYNC);
-        }
-        let spec = self.segment_spec(id.partition, directory, config)?;
+        self.start_journal(io);
+        let is_journaled = self.journal.is_some() && config.durability == self.mode;
+        let spec = match is_journaled {
+            true => SegmentSpec { direct: false, ..segment_spec(config, Preparation::Growing, 1) },
+            false => self.segment_spec(id.partition, directory, config)?,
+        };
+        let reader = self.journal.as_ref().filter(|_| is_journaled).map(|journal| &journal.reader);
         let options = LogOptions {
             directory,
             topic_id: id.topic,
@@ -214,24 +203,28 @@ impl ShardStorage {
             preparer: &self.preparer,
             notifier: Some(Notifier { log: Some((id, self.notify.clone())), waker: io.waker() }),
             pool: Some(Arc::clone(&self.pool)),
-            is_journaled: self.journal.is_some() && config.durability == self.mode,
+            is_copy: false,
         };
         if let Some(deletions) =
             self.deletions.as_mut().filter(|deletions| deletions.contains(directory))
         {
-            let mut log = options.without_files();
+            let mut log = match reader {
+                Some(reader) => options.new_journaled(reader),
+                None => options.without_files(),
+            };
             log.writes.set_group_commit(self.config.group_commit);
             log.segments.background.awaits_directory = true;
-            if deletions.await_directory(directory, id) {
-                // Journal the deletion of the old log in this directory again: a checkpoint may
-                // have dropped that entry, and the new log's entries must not be replayed into the
-                // old log.
-                self.journal_deletion(&log)?;
-                log.segments.background.wake();
-            }
+            deletions.await_directory(directory, id);
             return Ok((log, Recovery::of_nothing()));
         }
-        let (mut log, recovery) = options.open()?;
+        let shard = reader.map(|reader| reader.store.shard);
+        if Link::load(directory)?.is_some_and(|link| Some(link.shard) != shard) {
+            self.journals.detach(directory)?;
+        }
+        let (mut log, recovery) = match reader {
+            Some(reader) => options.open_journaled(reader)?,
+            None => options.open()?,
+        };
         log.writes.set_group_commit(self.config.group_commit);
         if log.has_files() && log.journaled.is_none() {
             // Open the segment now, when reaching the open-file limit leaves only this partition
@@ -239,6 +232,13 @@ impl ShardStorage {
             log.segments.active_mut().open(io, spec.direct)?;
         }
         Ok((log, recovery))
+    }
+
+    #[inline]
+    fn start_journal(&mut self, io: &mut dyn Io) {
+        if self.started.journal.is_some() {
+            self.journal = self.started.journal.take().map(|journal| journal.start(io));
+        }
     }
 
     fn segment_spec(
@@ -303,21 +303,15 @@ impl ShardStorage {
         log.poll_background()?;
         journal.raise_depth(log.writes.groups_max);
         let before = log.durable_offset();
-        if let Some(sequence) = log.append_to_journal(journal)? {
+        if let Some(sequence) = log.append_to_journal(journal) {
             debug_assert!(self.awaiting.back().is_none_or(|(last, _)| *last <= sequence));
             self.awaiting.push_back((sequence, id));
-            self.checkpoints.journaled(id, sequence);
         }
-        log.follow_journal(journal.durable().sequence);
-        let is_syncing = log.journaled.as_ref().is_some_and(|log| log.is_syncing);
-        if self.checkpoints.wants_sync(id, is_syncing) {
-            let shared = self.checkpoints.sharing().and(self.shared_syncs.as_ref());
-            log.sync_for_checkpoint(shared.map(|syncs| syncs.device));
-        }
+        log.follow_journal(journal.durable_sequence());
         Ok(Some(log.durable_offset()).filter(|durable| *durable > before))
     }
 
-    /// Submits the journal's writes, and advances checkpoints and deletions. Pushes the logs that
+    /// Submits the journal's writes, and advances its upkeep and deletions. Pushes the logs that
     /// need another `start_writes` to `ready`.
     #[inline]
     pub(crate) fn commit(
@@ -329,50 +323,26 @@ impl ShardStorage {
         if !self.notified.is_empty() {
             ready.extend(self.notified.try_iter());
         }
-        let Some(journal) = &mut self.journal else {
-            return self.deletions.as_mut().map_or(Ok(()), |deletions| deletions.advance(0, ready));
-        };
+        self.deletions.as_mut().map_or(Ok(()), |deletions| deletions.advance(ready))?;
+        self.start_journal(io);
+        let Some(journal) = &mut self.journal else { return Ok(()) };
         journal.submit(io)?;
-        let (now, durable) = (io.now(), journal.durable());
-        self.idle_at = match self.awaiting.is_empty() {
-            true => self.idle_at.filter(|at| *at > now),
-            false => Some(now.plus(IDLE)),
-        };
-        let done = self.awaiting.partition_point(|(sequence, _)| *sequence < durable.sequence);
+        let durable = journal.durable_sequence();
+        let done = self.awaiting.partition_point(|(sequence, _)| *sequence < durable);
         ready.extend(self.awaiting.drain(..done).map(|(_, id)| id));
-        self.deletions
-            .as_mut()
-            .map_or(Ok(()), |deletions| deletions.advance(durable.sequence, ready))?;
-        let progress = Progress {
-            stored: journal.checkpoint(),
-            durable,
-            usage: if self.idle_at.is_some() { journal.usage() } else { 1.0 },
-            is_deleting: self.deletions.as_ref().is_some_and(Deletions::has_urgent),
-            is_syncing_file_system: self
-                .shared_syncs
-                .as_mut()
-                .map_or(Ok(false), FileSystemSyncs::poll)?,
-        };
-        match self.checkpoints.advance(progress, ready) {
-            Some(Step::Store(mark)) => journal.store_checkpoint(mark),
-            Some(Step::SyncFileSystem) => {
-                self.shared_syncs.iter_mut().for_each(FileSystemSyncs::begin)
-            }
-            None => {}
-        }
         Ok(())
-    }
-
-    /// Makes checkpoints sync the whole file system once for every `logs` logs, so that tests with
-    /// few logs reach that path.
-    #[cfg(test)]
-    pub(super) fn share_syncs_among(&mut self, logs: usize) {
-        self.checkpoints.logs_per_shared_sync = self.shared_syncs.as_ref().map(|_| logs);
     }
 
     /// Returns the time at which [`ShardStorage::commit`] must be called even if no event arrives.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
-        self.idle_at
+        self.journal.as_ref()?.deadline()
+    }
+
+    /// Takes the result of a journaled log's disk read. Such reads run on background threads, which
+    /// wake the event loop instead of sending it an event.
+    #[inline]
+    pub(crate) fn take_read(&self) -> Option<FinishedRead> {
+        self.journal.as_ref()?.take_read()
     }
 
     /// Returns whether a completion is for [`ShardStorage::written`] and not for a log.
@@ -390,45 +360,26 @@ impl ShardStorage {
 
     /// Deletes `log` in the background. From now on it only accepts the completions of its writes,
     /// and a new log may be opened in its directory at once.
-    pub(crate) fn delete_log(
-        &mut self,
-        id: TopicPartition,
-        log: &mut PartitionLog,
-        io: &mut dyn Io,
-    ) -> Result<(), StorageError> {
+    pub(crate) fn delete_log(&mut self, log: &mut PartitionLog, io: &mut dyn Io) {
         log.segments.close(io);
         log.segments.background.forget_held();
         log.is_deleted = true;
         log.writes.waiter.end();
         if !log.has_files() {
-            return Ok(());
+            return;
         }
-        let sequence = self.journal_deletion(log)?;
-        // The deletion is urgent if the journal has entries that the log's files lack: the files
-        // must then be gone before a checkpoint drops those entries.
-        let is_urgent = self.checkpoints.deleted(id);
+        let journaled = log.journaled.as_ref();
+        let journal = journaled.map(|log| (Arc::clone(&log.reader.store), Arc::clone(&log.home)));
         let (directory, background) = (log.directory().to_path_buf(), &log.segments.background);
-        let deletion = Deletion { directory, queue: Arc::clone(&background.queue), sequence };
+        let deletion = Deletion { directory, queue: Arc::clone(&background.queue), journal };
         let first = || Deletions::new(&self.preparer, io.waker());
-        self.deletions.get_or_insert_with(first).push(deletion, is_urgent);
+        self.deletions.get_or_insert_with(first).push(deletion);
         background.wake();
-        Ok(())
-    }
-
-    /// Journals the deletion of `log`, so that a replay removes its directory. Returns the sequence
-    /// number of the journal write that carries the entry, or `None` if the log uses no journal.
-    fn journal_deletion(&mut self, log: &PartitionLog) -> Result<Option<u64>, StorageError> {
-        let (Some(journal), Some(journaled)) = (&mut self.journal, &log.journaled) else {
-            return Ok(None);
-        };
-        let (topic_id, name) = (log.topic_id, journaled.name.as_str());
-        journal.append(&Entry { topic_id, name, change: Change::Delete, batch: &[] }).map(Some)
     }
 
     /// Finishes the deletions and closes the journal. The call blocks. Every log must have been
     /// closed without an error.
     pub(crate) fn close(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
-        self.idle_at = None;
         self.deletions.as_mut().map_or(Ok(()), Deletions::finish)?;
         self.started.journal.take().map_or(Ok(()), |unused| unused.close())?;
         self.journal.take().map_or(Ok(()), |journal| journal.close(io))

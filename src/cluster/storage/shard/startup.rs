@@ -1,21 +1,22 @@
-//! The steps before a broker's first log is opened: checking O_DIRECT, replaying the previous
-//! process's journals, and creating new ones.
+//! The steps before a broker's first log is opened: checking O_DIRECT, and taking over the
+//! previous process's journals.
 //!
 //! Each step writes to disk. On a full disk the broker starts without them and serves no log,
 //! because only the controllers know which topics were deleted and can free space. The first shard
 //! that opens a log tries again.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use super::StorageOptions;
-use super::file_system::FileSystem;
 use crate::cluster::storage::disk::{device, reserve, space};
 use crate::cluster::storage::journal::NewJournal;
-use crate::cluster::storage::journal::location::Location;
-use crate::cluster::storage::journal::replay::Replay;
-use crate::cluster::storage::{Preparer, StorageError, delete, error};
+use crate::cluster::storage::journal::catalog::Sharding;
+use crate::cluster::storage::journal::startup::Takeover;
+use crate::cluster::storage::ring::location::Location;
+use crate::cluster::storage::ring::replay::Replay;
+use crate::cluster::storage::{Journals, Preparer, StorageError, delete, error};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::types::{LogLayout, MonotonicTime, TopicPartition};
@@ -25,12 +26,11 @@ use crate::kafka::types::{LogLayout, MonotonicTime, TopicPartition};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// What the storage's start-up has prepared for one shard (a broker's event-loop thread), such as
-/// its journal file.
+/// its journal.
 #[derive(Debug, Default)]
 pub(super) struct Started {
     pub(super) direct_block_bytes: Option<usize>,
     pub(super) journal: Option<NewJournal>,
-    pub(super) file_system: Option<FileSystem>,
 }
 
 /// The state of the start-up, which all shards share.
@@ -41,11 +41,14 @@ pub(super) struct Startup {
     storage: StorageConfig,
     shards: usize,
     preparer: Preparer,
+    pub(super) journals: Journals,
+    /// Whether a damaged journal has lost records.
+    pub(super) has_lost_records: bool,
     /// The result for each shard; `None` until an attempt has succeeded.
     started: Option<Vec<Started>>,
     retry_at: Option<MonotonicTime>,
-    /// The logs that were deleted while a full disk delayed the start-up. Their journal entries are
-    /// not replayed.
+    /// The logs that were deleted while a full disk delayed the start-up. Their entries in an earlier
+    /// release's ring are not replayed.
     deleted: BTreeSet<TopicPartition>,
     /// The warnings that were already returned, so that a later attempt does not repeat them.
     reported: BTreeSet<String>,
@@ -62,6 +65,8 @@ impl Startup {
             storage: options.storage.clone(),
             shards: options.shards,
             preparer: options.preparer.clone(),
+            journals: Journals::default(),
+            has_lost_records: false,
             started: None,
             retry_at: None,
             deleted: BTreeSet::new(),
@@ -126,40 +131,27 @@ impl Startup {
         };
         let (config, preparer, warnings) = (&self.log, &self.preparer, &mut self.warnings);
         Replay { data_directory, config, preparer, warnings }.run(&location, &self.deleted)?;
+        location.retire(&mut self.warnings)?;
         let is_journaled = self.storage.layout.under(mode) == LogLayout::Journal;
-        let count = if is_journaled { self.shards } else { 0 };
-        let paths = location.assign(count, &mut self.warnings)?;
-        let direct_block_bytes = checked.or_else(|_| {
-            reserve::with_space(data_directory, StorageError::is_disk_full, check_direct)
-        })?;
-        let shard = |index: usize| {
-            let journal = paths.get(index).map(|path| self.create_journal(path)).transpose()?;
-            let file_system = if is_journaled { FileSystem::open(data_directory)? } else { None };
-            Ok(Started { direct_block_bytes, journal, file_system })
-        };
-        (0..self.shards).map(shard).collect()
-    }
-
-    /// Creates the journal at `path`. If the journals would not fit even with every log deleted,
-    /// that is reported as a configuration error and not as a full disk.
-    fn create_journal(&self, path: &Path) -> Result<NewJournal, StorageError> {
-        let (bytes, shards) = (self.storage.journal_bytes, self.shards);
-        let created = NewJournal::create(path, &self.data_directory, &self.storage, &self.log);
-        let directory = path.parent().unwrap_or(path);
-        if created.as_ref().is_err_and(StorageError::is_disk_full)
-            && let Some(attainable) = space::attainable_bytes(directory, &self.data_directory)
-            && attainable / (shards as u64) < bytes
-        {
-            let location = self.location()?;
-            location.remove_markers()?;
-            location.assign(0, &mut Vec::new())?;
-            return Err(StorageError::Config(format!(
-                "journal_bytes = {bytes} with shards = {shards}: the disk of {} has space for {} \
-                 bytes per shard; lower journal_bytes, or set journal_directory to a larger disk",
-                directory.display(),
-                attainable / shards as u64
-            )));
-        }
-        created
+        let sharding =
+            Sharding { shards: self.shards, stripe_brokers: self.storage.stripe_brokers };
+        let (sharding, storage) = (is_journaled.then_some(sharding), &self.storage);
+        let damages = &mut Vec::new();
+        let mut takeover =
+            Takeover { data_directory, config, storage, preparer, sharding, damages };
+        let recovered = takeover.recover_all();
+        let journals = recovered.and_then(|recovered| {
+            let direct_block_bytes = checked.or_else(|_| {
+                reserve::with_space(data_directory, StorageError::is_disk_full, check_direct)
+            })?;
+            Ok((takeover.begin_all(recovered, direct_block_bytes)?, direct_block_bytes))
+        });
+        self.has_lost_records |= !damages.is_empty();
+        self.warnings.append(damages);
+        let (journals, direct_block_bytes) = journals?;
+        self.journals.set(&journals);
+        let mut journals = journals.into_iter();
+        let shard = |_| Started { direct_block_bytes, journal: journals.next() };
+        Ok((0..self.shards).map(shard).collect())
     }
 }

@@ -230,12 +230,6 @@ impl Substitute for State {
         Ok(())
     }
 
-    fn sync_file_system(&self) -> io::Result<()> {
-        self.before_sync();
-        must(self.inodes.borrow_mut().sync_all());
-        Ok(())
-    }
-
     fn check_space(&self) -> io::Result<()> {
         if self.full.borrow().is_some() { Err(self.refuse()) } else { Ok(()) }
     }

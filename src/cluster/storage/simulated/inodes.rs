@@ -22,7 +22,7 @@ pub(in crate::cluster::storage) const SECTOR_BYTES: usize = 512;
 
 /// The suffixes of names that contain a process id, a counter or a UUID, and so differ between
 /// runs.
-const ARBITRARY_NAMES: [&str; 3] = [".prepared", ".deleted-log", ".in-use"];
+const ARBITRARY_NAMES: [&str; 3] = [".prepared", ".deleted-log", ".set-aside"];
 
 type Listing = BTreeMap<OsString, u64>;
 
@@ -101,8 +101,8 @@ impl Inodes {
         Ok(())
     }
 
-    /// Simulates syncfs(2).
-    pub(in crate::cluster::storage) fn sync_all(&mut self) -> io::Result<()> {
+    /// Counts the whole tree as durable.
+    fn sync_all(&mut self) -> io::Result<()> {
         self.observe_all()?;
         self.histories.values_mut().for_each(History::sync);
         Ok(())

@@ -6,22 +6,17 @@ use super::shard::{EPOCH, fill, fsync};
 use crate::cluster::storage::segment::list_names;
 use crate::kafka::types::{DurabilityMode, LogLayout, Offset, TopicId};
 
-/// Commits a batch to every log. With `is_checkpointed`, a checkpoint also writes it to the log's
-/// own files.
-fn write_all(rig: &mut Rig, is_checkpointed: bool) {
+/// Commits a batch to every log.
+fn write_all(rig: &mut Rig) {
     let logs = 0..rig.replicas.len();
     logs.clone().for_each(|index| drop(rig.append(index, EPOCH, b"old")));
     rig.turn(logs);
-    rig.settle();
-    if is_checkpointed {
-        rig.disk.now += 1_000_000_000;
-        rig.settle();
-    }
+    rig.idle();
 }
 
 fn delete_all_but_first(rig: &mut Rig) {
-    for Replica { id, mut log, .. } in rig.replicas.split_off(1) {
-        rig.storage.delete_log(id, &mut log, &mut rig.disk).unwrap();
+    for Replica { mut log, .. } in rig.replicas.split_off(1) {
+        rig.storage.delete_log(&mut log, &mut rig.disk);
     }
 }
 
@@ -39,21 +34,19 @@ fn commit_slowly(rig: &mut Rig) {
 
 #[test]
 fn the_journal_goes_on_while_a_large_topic_is_removed() {
-    for is_checkpointed in [false, true] {
-        let (root, settings) = fsync(LogLayout::Journal);
-        let mut rig = Rig::start(root.path(), &Settings { logs: 101, ..settings });
-        write_all(&mut rig, is_checkpointed);
-        delete_all_but_first(&mut rig);
-        // Write twice the size of the journal, so that it needs checkpoints.
-        (0..24).for_each(|_| commit_slowly(&mut rig));
-        let directories = || {
-            let names = list_names(root.path()).unwrap();
-            names.iter().filter(|name| root.path().join(name).is_dir()).count()
-        };
-        assert!(directories() > 50, "the appends waited until {} were left", directories());
-        rig.close();
-        assert_eq!(directories(), 2, "the journal's and the first log's");
-    }
+    let (root, settings) = fsync(LogLayout::Journal);
+    let mut rig = Rig::start(root.path(), &Settings { logs: 101, ..settings });
+    write_all(&mut rig);
+    delete_all_but_first(&mut rig);
+    // Write several files, so that the journal needs the background threads.
+    (0..24).for_each(|_| commit_slowly(&mut rig));
+    let directories = || {
+        let names = list_names(root.path()).unwrap();
+        names.iter().filter(|name| root.path().join(name).is_dir()).count()
+    };
+    assert!(directories() > 50, "the appends waited until {} were left", directories());
+    rig.close();
+    assert_eq!(directories(), 2, "the journal's and the first log's");
 }
 
 #[test]
@@ -62,7 +55,7 @@ fn a_new_log_is_not_replayed_into_one_whose_deletion_a_checkpoint_has_passed() {
         let (root, settings) = fsync(LogLayout::Journal);
         let settings = Settings { logs: 101, ..settings };
         let mut rig = Rig::start(root.path(), &settings);
-        write_all(&mut rig, true);
+        write_all(&mut rig);
         delete_all_but_first(&mut rig);
         (0..24).for_each(|_| commit_slowly(&mut rig));
         // Log 99 sorts last by name, so it is not deleted yet.

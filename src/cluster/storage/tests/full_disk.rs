@@ -9,37 +9,10 @@ use super::shard::{EPOCH, fill, fsync};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::background::queue::Job;
 use crate::cluster::storage::segment::list_names;
-use crate::kafka::types::{
-    LogLayout, MonotonicTime, Offset, PartitionId, Preparation, TopicId, TopicPartition,
-};
+use crate::kafka::types::{LogLayout, MonotonicTime, Offset, Preparation};
 
 fn finish_start(rig: &mut Rig) -> Result<(), StorageError> {
     rig.storage.finish_start(MonotonicTime(rig.disk.now), &mut rig.damages)
-}
-
-#[test]
-fn replay_waits_for_space_and_leaves_out_what_was_deleted_meanwhile() {
-    with_disk(|disk| {
-        let (root, settings) = fsync(LogLayout::Journal);
-        let mut rig = Rig::start(root.path(), &settings);
-        let written = [0, 1].map(|index| rig.append(index, EPOCH, b"value"));
-        rig.turn(0..2);
-        rig.complete_all();
-        drop(rig);
-
-        disk.is_full.set(true);
-        let mut rig = Rig::start(root.path(), &Settings { logs: 0, ..settings });
-        assert!(rig.damages[0].contains("No space left"), "{:?}", rig.damages);
-        assert!(finish_start(&mut rig).unwrap_err().is_disk_full());
-        let topic = TopicId([1; 16]);
-        rig.storage.forget_log(TopicPartition { topic, partition: PartitionId(1) });
-        disk.is_full.set(false);
-        let replica = rig.open(0, topic);
-        rig.replicas.push(replica);
-        assert_eq!(rig.read(0).unwrap(), written[0]);
-        assert!(!rig.storage.awaits_space() && !rig.directory(1).exists());
-        fill(&mut rig, 1);
-    });
 }
 
 #[test]
@@ -52,7 +25,10 @@ fn a_journal_is_created_once_there_is_space() {
         disk.is_full.set(false);
         rig.disk.now += 1_000_000_000;
         finish_start(&mut rig).unwrap();
-        assert_eq!(list_names(&root.path().join("journal")).unwrap(), ["shard-0.journal"]);
+        assert_eq!(
+            list_names(&root.path().join("journal")).unwrap(),
+            ["shard-0", "shard-0.copy", "shard-0.journal"]
+        );
     });
 }
 

@@ -1,147 +1,317 @@
-//! Tests journals that are copied, moved, missing or corrupt.
+//! Tests how a journal frees space, hands its logs over, and reacts to damaged files.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
+use super::bench::directory;
+use super::limited_disk::with_disk;
+use super::power;
 use super::rig::{Rig, Settings};
 use super::shard::{EPOCH, fill, fsync};
-use crate::cluster::storage::check_versions;
-use crate::cluster::storage::segment::list_names;
-use crate::kafka::types::{LeaderEpoch, LogLayout, Offset};
+use crate::cluster::storage::segment::{list_names, list_segments, segment_path};
+use crate::cluster::storage::{CLEAN_STOP_FILE, StorageError, StoredBatches, keep_records};
+use crate::config::storage::{JOURNAL_FILE_BYTES, JOURNAL_OVERHEAD_BYTES};
+use crate::kafka::types::{
+    DurabilityMode, KnownProducer, LeaderEpoch, LogLayout, Offset, ProducerId, TopicId,
+};
 
-fn copy(from: &Path, to: &Path) {
-    assert!(Command::new("cp").arg("-r").args([from, to]).status().unwrap().success());
+fn data_files(root: &Path) -> Vec<PathBuf> {
+    let directory = root.join("journal/shard-0");
+    list_names(&directory).unwrap().iter().map(|name| directory.join(name)).collect()
 }
 
-/// Starts a shard's storage with its data in `folder/data`. `journal_directory` is relative to
-/// `folder`.
-fn start(folder: &Path, journal_directory: Option<&str>) -> Rig {
-    let (_, mut settings) = fsync(LogLayout::Journal);
-    settings.storage.journal_directory = journal_directory.map(|name| folder.join(name));
-    let data = folder.join("data");
-    fs::create_dir_all(&data).unwrap();
-    check_versions(&data, settings.storage.journal_directory.as_deref()).unwrap();
-    Rig::start(&data, &settings)
+fn flip(path: &Path, at: usize) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[at] ^= 1;
+    fs::write(path, bytes).unwrap();
 }
 
-#[test]
-fn a_copy_has_every_record_and_leaves_the_journal_of_the_original_alone() {
-    for (original_setting, copy_setting, has_owner) in [
-        ("journals", Some("journals"), true),
-        ("journals", Some("journals"), false),
-        ("journals", None, true),
-        ("journals", None, false),
-        ("../shared", Some("../shared"), true),
-    ] {
-        let (root, _) = fsync(LogLayout::Journal);
-        let [original, copied] = ["original", "copy"].map(|name| root.path().join(name));
-        let written = fill(&mut start(&original, Some(original_setting)), 2);
-        if !has_owner {
-            // Remove the journal directory's `owner` file, since early releases wrote none.
-            let parent = original.join(original_setting);
-            fs::remove_file(parent.join(&list_names(&parent).unwrap()[0]).join("owner")).unwrap();
+fn stored(directory: &Path) -> Vec<u8> {
+    StoredBatches::open(directory).unwrap().flat_map(|batch| batch.unwrap().bytes).collect()
+}
+
+/// Commits `count` batches to the first log, of which retention keeps the last four. With
+/// `trickles`, the second log gets a small batch beside each, and those are returned.
+fn churn(rig: &mut Rig, count: usize, trickles: bool) -> Vec<u8> {
+    let mut kept = Vec::new();
+    for _ in 0..count {
+        if trickles {
+            kept.extend(rig.append(1, EPOCH, b"never expires"));
         }
-        copy(&original, &copied);
-        let mut rig = start(&copied, copy_setting);
-        assert!(rig.read(0).unwrap() == written, "{copy_setting:?}");
-        fill(&mut rig, 1);
-        rig.close();
-        let mut rig = start(&original, Some(original_setting));
-        assert!(rig.read(0).unwrap() == written, "{copy_setting:?}");
+        rig.append(0, EPOCH, &[7; 3500]);
+        let log = &mut rig.replicas[0].log;
+        log.advance_log_start(&mut rig.disk, log.log_end_offset().plus(-8)).unwrap();
+        rig.turn(0..2);
+        rig.settle();
+    }
+    kept
+}
+
+/// Checks that a start on `root` finds the logs `written`, also after a power loss at any of its
+/// syncs.
+pub(super) fn check_interrupted(root: &Path, settings: &Settings, written: &[Vec<u8>]) {
+    let check = |root: &Path| {
+        let mut rig = Rig::start(root, settings);
         assert_eq!(rig.damages, [""; 0]);
-    }
-}
-
-#[test]
-fn a_copy_does_not_replay_what_the_original_did_after_a_restart() {
-    let (root, _) = fsync(LogLayout::Journal);
-    let [original, copied] = ["original", "copy"].map(|name| root.path().join(name));
-    let mut rig = start(&original, Some("../shared"));
-    let written = fill(&mut rig, 2);
-    rig.close();
-    copy(&original, &copied);
-    fill(&mut start(&original, Some("../shared")), 1);
-    assert!(start(&copied, Some("../shared")).read(0).unwrap() == written);
-}
-
-#[test]
-fn a_folder_that_was_moved_keeps_its_journal() {
-    for setting in ["journals", "../shared"] {
-        let (root, _) = fsync(LogLayout::Journal);
-        let [before, after] = ["before", "after"].map(|name| root.path().join(name));
-        let written = fill(&mut start(&before, Some(setting)), 2);
-        fs::rename(&before, &after).unwrap();
-        let mut rig = start(&after, Some(setting));
-        assert!(rig.damages.is_empty() && rig.read(0).unwrap() == written, "{:?}", rig.damages);
-        assert_eq!(list_names(&after.join(setting)).unwrap().len(), 1);
-    }
-}
-
-#[test]
-fn a_missing_journal_is_reported_unless_it_was_closed() {
-    for (is_closed, reports) in [(false, 1), (true, 0)] {
-        let (root, settings) = fsync(LogLayout::Journal);
-        let mut rig = Rig::start(root.path(), &settings);
-        fill(&mut rig, 2);
-        if is_closed {
-            rig.close()
-        } else {
-            drop(rig)
+        for (index, written) in written.iter().enumerate() {
+            assert!(rig.read(index).unwrap() == *written, "log {index}");
         }
-        fs::remove_dir_all(root.path().join("journal")).unwrap();
-        let damages = Rig::start(root.path(), &settings).damages;
-        assert_eq!(damages.len(), reports, "{damages:?}");
-        assert!(
-            damages.iter().all(|damage| damage.contains("journal/shard-0.journal: ")),
-            "{damages:?}"
-        );
-        assert_eq!(Rig::start(root.path(), &settings).damages, [""; 0]);
+    };
+    let images = power::simulate(Some(root), 0, || {
+        check(root);
+        power::take_images()
+    });
+    for image in images {
+        let root = directory(DurabilityMode::Fsync).unwrap();
+        image.write_to(root.path());
+        power::simulate(None, 0, || check(root.path()));
     }
 }
 
 #[test]
-fn a_corrupt_group_with_a_truncation_keeps_the_files_that_followed_it() {
-    let (root, mut settings) = fsync(LogLayout::Journal);
-    settings.storage.journal_bytes = 256 << 10;
+fn a_log_without_retention_is_never_copied_and_is_read_from_the_journal() {
+    let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
-    fill(&mut rig, 3);
-    rig.replicas[0].log.truncate(&mut rig.disk, Offset(2)).unwrap();
-    rig.settle();
-    rig.append(0, LeaderEpoch(1), b"after the truncation");
-    rig.replicas[0].log.roll();
-    rig.turn([0]);
-    rig.settle();
+    let written = fill(&mut rig, 60);
+    rig.idle();
+    assert!(!rig.replicas[0].log.is_in_memory(Offset(0)) && rig.read(0).unwrap() == written);
+    assert!(stored(&rig.directory(0)) == written);
+    let log = rig.directory(0);
+    rig.close();
+    assert_eq!(list_names(&log).unwrap(), ["journal-link", "partition.metadata"]);
+    assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+}
+
+#[test]
+fn retention_reuses_the_files_and_copies_nothing() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let mut rig = Rig::start(root.path(), &settings);
+    let inodes = || data_files(root.path()).into_iter().map(|path| path.metadata().unwrap().ino());
+    churn(&mut rig, 40, false);
+    let before: Vec<_> = inodes().collect();
+    churn(&mut rig, 40, false);
+    assert!(inodes().all(|inode| before.contains(&inode)));
+    assert_eq!(list_segments(&rig.directory(0)).unwrap(), []);
     let written = rig.read(0).unwrap();
     drop(rig);
-    let path = root.path().join("journal/shard-0.journal");
-    let mut bytes = fs::read(&path).unwrap();
-    bytes[(128 << 10) + 3 * 4096 + 40] ^= 1;
-    fs::write(&path, bytes).unwrap();
     let mut rig = Rig::start(root.path(), &settings);
-    assert!(rig.read(0).unwrap() == written);
-    assert!(rig.damages[0].contains("group 3 was durable and is corrupt"), "{:?}", rig.damages);
-    assert!(rig.damages[1].contains("at offset 2 the log has leader epoch 1"), "{:?}", rig.damages);
+    assert!(rig.damages.is_empty() && rig.read(0).unwrap() == written, "{:?}", rig.damages);
 }
 
 #[test]
-fn a_journal_larger_than_replay_holds_is_replayed_in_parts() {
-    let (root, mut settings) = fsync(LogLayout::Journal);
-    settings.storage.journal_bytes = 1 << 20;
-    let settings = Settings { logs: 3, ..settings };
+fn a_log_that_never_expires_beside_a_busy_one_keeps_the_space_bounded() {
+    let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
-    for round in 0..20 {
-        (0..3).for_each(|index| drop(rig.append(index, EPOCH, &[round; 1500])));
-        if round == 12 {
-            rig.replicas[1].log.truncate(&mut rig.disk, Offset(4)).unwrap();
-            rig.replicas[2].log.restart(&mut rig.disk, Offset(100)).unwrap();
-        }
-        rig.turn(0..3);
-        rig.complete_all();
+    let mut kept = Vec::new();
+    for _ in 0..20 {
+        kept.extend(churn(&mut rig, 5, true));
+        // The live batches take less than two files.
+        let files_max = 3 + JOURNAL_OVERHEAD_BYTES / JOURNAL_FILE_BYTES;
+        assert!(data_files(root.path()).len() as u64 <= files_max);
     }
-    let written = [0, 1, 2].map(|index| rig.read(index).unwrap());
+    assert_eq!(list_segments(&rig.directory(1)).unwrap(), [Offset(0)]);
+    assert!(stored(&rig.directory(1)) == kept);
     drop(rig);
-    assert!(!root.path().join("topic-0").exists(), "only the journal has the records");
+    assert!(Rig::start(root.path(), &settings).read(1).unwrap() == kept);
+}
+
+#[test]
+fn a_reader_of_the_files_follows_batches_into_segments_and_reports_their_expiry() {
+    let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
-    assert!([0, 1, 2].map(|index| rig.read(index).unwrap()) == written);
+    let kept = churn(&mut rig, 8, true);
+    let [expiring, moving] = [0, 1].map(|log| StoredBatches::open(&rig.directory(log)).unwrap());
+    churn(&mut rig, 60, true);
+    let moved: Vec<u8> = moving.flat_map(|batch| batch.unwrap().bytes).collect();
+    assert!(moved.len() >= kept.len() && rig.read(1).unwrap().starts_with(&moved));
+    let later: Vec<u8> = expiring.flat_map(|batch| batch.unwrap().bytes).collect();
+    assert!(later == rig.read(0).unwrap(), "batches that expire before the first are skipped");
+
+    fill(&mut rig, 80);
+    let mut begun = StoredBatches::open(&rig.directory(0)).unwrap();
+    begun.next().unwrap().unwrap();
+    churn(&mut rig, 60, false);
+    let error = begun.find_map(Result::err).unwrap();
+    assert!(error.to_string().contains("finish reading"), "{error}");
+}
+
+#[test]
+fn a_truncation_and_retention_reach_the_batches_that_were_copied() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let mut rig = Rig::start(root.path(), &settings);
+    let kept = churn(&mut rig, 40, true);
+    drop(rig);
+    let mut rig = Rig::start(root.path(), &settings);
+    rig.replicas[1].log.truncate(&mut rig.disk, Offset(4)).unwrap();
+    let new = rig.append(1, LeaderEpoch(1), b"new");
+    let written = [&kept[..kept.len() / 40 * 2], &new].concat();
+    rig.settle();
+    drop(rig);
+    let mut rig = Rig::start(root.path(), &settings);
+    assert!(rig.read(1).unwrap() == written && stored(&rig.directory(1)) == written);
+    assert_eq!(
+        rig.replicas[1].log.contents().epochs,
+        [(EPOCH, Offset(0)), (LeaderEpoch(1), Offset(4))]
+    );
+    rig.replicas[1].log.advance_log_start(&mut rig.disk, Offset(4)).unwrap();
+    rig.idle();
+    assert_eq!(list_segments(&rig.directory(1)).unwrap(), []);
+    assert!(rig.read(1).unwrap() == new);
+}
+
+#[test]
+fn a_deleted_log_frees_its_files_and_its_successor_gets_none_of_its_batches() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let mut rig = Rig::start(root.path(), &settings);
+    fill(&mut rig, 60);
+    rig.recreate(0, TopicId([1; 16]));
+    let written = fill(&mut rig, 1);
+    rig.idle();
+    assert!(data_files(root.path()).len() as u64 <= JOURNAL_OVERHEAD_BYTES / JOURNAL_FILE_BYTES);
+    drop(rig);
+    assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+}
+
+#[test]
+fn a_change_of_the_layout_or_the_shards_survives_a_power_loss_at_any_point() {
+    let (_, segments) = fsync(LogLayout::Segments);
+    let (_, journal) = fsync(LogLayout::Journal);
+    for changed in [segments, Settings { shards: 2, ..journal.clone() }] {
+        let root = directory(DurabilityMode::Fsync).unwrap();
+        let mut rig = Rig::start(root.path(), &journal);
+        let kept = churn(&mut rig, 24, true);
+        let written = [rig.read(0).unwrap(), kept];
+        drop(rig);
+        check_interrupted(root.path(), &changed, &written);
+        let mut rig = Rig::start(root.path(), &journal);
+        assert!([0, 1].map(|log| rig.read(log).unwrap()) == written);
+    }
+}
+
+#[test]
+fn a_log_that_leaves_the_journal_takes_its_batches_and_producers_along() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let mut rig = Rig::start(root.path(), &settings);
+    let kept = churn(&mut rig, 3, true);
+    rig.replicas[0].log.advance_log_start(&mut rig.disk, Offset(6)).unwrap();
+    rig.settle();
+    let (saved, stray) = (root.path().join("saved"), root.path().join("stray"));
+    keep_records(&rig.directory(1), Offset(2)..Offset(6), &saved).unwrap();
+    assert!(stored(&saved) == kept[kept.len() / 3..]);
+    (0..2).for_each(|log| rig.storage.journals.detach(&rig.directory(log)).unwrap());
+    fs::rename(rig.directory(1), &stray).unwrap();
+    assert!(stored(&stray) == kept);
+    drop(rig);
+    let rig = Rig::start(root.path(), &settings);
+    let [expired, moved] = [0, 1].map(|index| &rig.replicas[index].log);
+    assert_eq!((expired.log_start_offset(), moved.log_end_offset()), (Offset(6), Offset(0)));
+    assert!(matches!(expired.contents().producers.get(ProducerId(1)), KnownProducer::Known(_)));
+}
+
+#[test]
+fn a_start_reads_no_indexed_file_and_a_corrupt_batch_in_one_fails_only_its_read() {
+    let (root, mut settings) = fsync(LogLayout::Journal);
+    settings.storage.journal_file_bytes = 64 << 10;
+    let mut rig = Rig::start(root.path(), &settings);
+    fill(&mut rig, 40);
+    rig.idle();
+    drop(rig);
+    flip(&data_files(root.path())[0], 5000);
+    let mut rig = Rig::start(root.path(), &settings);
+    assert!(rig.damages.is_empty() && rig.replicas[0].log.log_end_offset() == Offset(80));
+    let error = rig.read(0).map(drop).unwrap_err();
+    assert!(matches!(error, StorageError::CorruptRead { expected: Offset(2), .. }), "{error}");
+    drop(rig);
+    let rig = Rig::start(root.path(), &fsync(LogLayout::Segments).1);
+    assert!(
+        rig.damages[0].contains("ends at offset 2; the journal's files are kept"),
+        "{:?}",
+        rig.damages
+    );
+}
+
+#[test]
+fn damage_after_a_clean_stop_is_reported_and_makes_the_stop_unclean() {
+    type Harm = fn(&Path);
+    let cases: [(Harm, Option<i64>); 7] = [
+        (|_| (), None),
+        (|root| flip(&root.join("journal/shard-0.journal"), 1), None),
+        (|root| flip(&root.join("journal/shard-0.copy"), 100), None),
+        (|root| flip(&data_files(root)[2], 5000), Some(18)),
+        (|root| fs::write(&data_files(root)[1], [0; 100]).unwrap(), Some(8)),
+        (|root| fs::remove_file(&data_files(root)[1]).unwrap(), Some(8)),
+        (|root| fs::remove_dir_all(root.join("journal")).unwrap(), Some(0)),
+    ];
+    for (harm, shortened) in cases {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let mut rig = Rig::start(root.path(), &settings);
+        let written = fill(&mut rig, 10);
+        rig.close();
+        let marker = root.path().join(CLEAN_STOP_FILE);
+        fs::write(&marker, "").unwrap();
+        harm(root.path());
+        let mut rig = Rig::start(root.path(), &settings);
+        let signs = [!rig.damages.is_empty(), rig.storage.has_lost_records, !marker.exists()];
+        assert_eq!(signs, [shortened.is_some(); 3], "{:?}", rig.damages);
+        let kept = &written[..written.len() * shortened.unwrap_or(20) as usize / 20];
+        let expected = [kept, &fill(&mut rig, 5)].concat();
+        drop(rig);
+        let mut rig = Rig::start(root.path(), &settings);
+        assert!(rig.damages.is_empty() && rig.read(0).unwrap() == expected, "{:?}", rig.damages);
+    }
+}
+
+#[test]
+fn two_corrupt_checkpoints_stop_the_start_and_destroy_nothing() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let written = fill(&mut Rig::start(root.path(), &settings), 2);
+    let copies =
+        ["journal/shard-0.journal", "journal/shard-0.copy"].map(|name| root.path().join(name));
+    copies.iter().for_each(|path| flip(path, 20));
+    let error = Rig::try_start(root.path(), &settings, 0).map(drop).unwrap_err().to_string();
+    assert!(error.contains("shard-0.journal: the journal's checkpoint and its copy"), "{error}");
+    flip(&copies[1], 20);
+    assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+}
+
+#[test]
+fn a_log_ends_where_its_segments_have_lost_a_copied_batch() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let mut rig = Rig::start(root.path(), &settings);
+    let kept = churn(&mut rig, 40, true);
+    let (segment, first) = (segment_path(&rig.directory(1), Offset(0)), &kept[..kept.len() / 40]);
+    drop(rig);
+    fs::write(segment, first).unwrap();
+    let mut rig = Rig::start(root.path(), &settings);
+    let written = [first, &churn(&mut rig, 40, true)].concat();
+    assert!(rig.read(1).unwrap() == written && stored(&rig.directory(1)) == written);
+}
+
+#[test]
+fn a_full_disk_still_starts_and_lets_retention_free_the_journal() {
+    with_disk(|disk| {
+        let (root, settings) = fsync(LogLayout::Journal);
+        fill(&mut Rig::start(root.path(), &settings), 40);
+        disk.is_full.set(true);
+        let mut rig = Rig::start(root.path(), &settings);
+        rig.replicas[0].log.advance_log_start(&mut rig.disk, Offset(78)).unwrap();
+        rig.idle();
+        assert!(data_files(root.path()).len() <= 3, "{:?}", data_files(root.path()));
+    });
+}
+
+#[test]
+fn a_full_disk_is_an_error_only_once_a_write_needs_the_next_file() {
+    with_disk(|disk| {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let mut rig = Rig::start(root.path(), &settings);
+        fill(&mut rig, 1);
+        disk.is_full.set(true);
+        fill(&mut rig, 3);
+        rig.append(0, EPOCH, &[7; 3500]);
+        rig.turn([0]);
+        rig.jobs.drain(..).for_each(|job| job.run());
+        assert!(rig.try_turn(None).unwrap_err().is_disk_full());
+    });
 }

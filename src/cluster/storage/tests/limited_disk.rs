@@ -20,10 +20,6 @@ impl Substitute for LimitedDisk {
         Ok(())
     }
 
-    fn sync_file_system(&self) -> io::Result<()> {
-        Ok(())
-    }
-
     fn check_space(&self) -> io::Result<()> {
         if self.is_full.get() { Err(space::no_space()) } else { Ok(()) }
     }

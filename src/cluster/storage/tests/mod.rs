@@ -17,6 +17,7 @@ mod reads;
 mod recoveries;
 mod recycling;
 mod rig;
+mod rings;
 mod seal_backlog;
 mod segments;
 mod shard;

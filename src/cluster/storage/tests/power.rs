@@ -50,12 +50,6 @@ pub(in crate::cluster::storage) fn intercept_sync(file: &File) -> bool {
     intercept(|inodes| inodes.sync(file))
 }
 
-/// Simulates a sync of the whole file system if this thread has a simulated disk, and returns
-/// whether it did.
-pub(in crate::cluster::storage) fn intercept_file_system_sync() -> bool {
-    intercept(Inodes::sync_all)
-}
-
 /// Runs `test` with the tree at `root` on a simulated disk. The tree's current state counts as
 /// durable.
 pub(super) fn simulate<T>(root: Option<&Path>, seed: u64, test: impl FnOnce() -> T) -> T {

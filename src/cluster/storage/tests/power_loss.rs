@@ -59,7 +59,8 @@ struct History {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Variant {
     Plain,
-    SharesSyncs,
+    /// The second log has small batches and no retention, so that the journal must copy them.
+    Copies,
     Recycles,
     /// The settings of `preset = "fast"`, with or without recycled files: all waiting appends are
     /// committed together, and write-back closely follows the appends.
@@ -82,9 +83,11 @@ impl History {
         });
         settings.log.commit_pipeline_depth = random.random_range(1..4);
         settings.shards = random.random_range(1..3);
+        if self.variant == Variant::Copies {
+            settings.storage.journal_file_bytes = 8 << 10;
+        }
         if self.variant == Variant::Splices {
             (settings.log.segment_bytes, settings.log.message_bytes_max) = (64 << 10, 16 << 10);
-            settings.storage.journal_bytes = 128 << 10;
         }
         if matches!(self.variant, Variant::Fast | Variant::Splices) {
             settings.storage.group_commit = GroupCommit::Whole;
@@ -160,9 +163,11 @@ impl History {
         let index = random.random_range(0..self.logs.len());
         let (versions, log) = (&mut self.logs[index], &mut rig.replicas[index].log);
         let now = versions.last_mut().unwrap();
+        let trickles = self.variant == Variant::Copies && index == 1;
         match random.random_range(0..80 + background_share) {
             0..35 => {
                 let mut value = vec![random.random_range(1..=255); random.random_range(1..5000)];
+                value.truncate(if trickles { 10 } else { value.len() });
                 let mut parts = 1;
                 if rig.splices {
                     parts = random.random_range(1..5);
@@ -187,6 +192,7 @@ impl History {
                 versions.push(next);
                 self.epoch += 1;
             }
+            74..77 if trickles => rig.disk.now += 1_000_000_000,
             74..77 => {
                 now.start = random.random_range(now.start..=now.durable);
                 log.set_compacted(index == 1);
@@ -235,9 +241,6 @@ impl History {
     fn run_process(&mut self, root: &Path, layout: Option<LogLayout>) {
         let mut rig = Rig::start(root, &self.settings(self.mode, layout));
         rig.splices = self.variant == Variant::Splices;
-        if self.variant == Variant::SharesSyncs {
-            rig.storage.share_syncs_among(self.random.random_range(1..3));
-        }
         self.check_images();
         self.logs = (0..2).map(|index| vec![self.recognise(&mut rig, index, true)]).collect();
         let background_share = *[10, 40, 80].choose(&mut self.random).unwrap();
@@ -254,7 +257,7 @@ impl History {
             }
         }
         if self.random.random() {
-            rig.settle();
+            rig.idle();
             self.check_images();
             self.note_acknowledged(&rig);
             rig.close();
@@ -304,12 +307,6 @@ fn the_journal_keeps_what_was_acknowledged() {
 }
 
 #[test]
-fn checkpoints_that_share_syncs_keep_what_was_acknowledged() {
-    run_histories(DurabilityMode::Fsync, LogLayout::Journal, seeds(), Variant::SharesSyncs);
-    run_histories(DurabilityMode::DirectDsync, LogLayout::Journal, seeds(), Variant::SharesSyncs);
-}
-
-#[test]
 fn recycled_segments_revive_nothing_and_keep_what_was_acknowledged() {
     for mode in [DurabilityMode::Fsync, DurabilityMode::Direct, DurabilityMode::DirectDsync] {
         run_histories(mode, LogLayout::Segments, seeds(), Variant::Recycles);
@@ -333,12 +330,15 @@ fn spliced_batches_keep_the_promise_of_their_mode() {
 #[test]
 fn unsynced_modes_keep_a_prefix() {
     run(DurabilityMode::Direct, LogLayout::Segments);
+    run(DurabilityMode::Direct, LogLayout::Journal);
     run(DurabilityMode::PageCache, LogLayout::Segments);
 }
 
 #[test]
-fn a_checkpoint_does_not_pass_the_truncation_of_a_log_that_is_being_deleted() {
-    run_seeds(DurabilityMode::DirectDsync, LogLayout::Journal, 9..10);
+fn a_journal_that_copies_batches_and_reuses_files_keeps_what_was_acknowledged() {
+    for mode in [DurabilityMode::Fsync, DurabilityMode::DirectDsync] {
+        run_histories(mode, LogLayout::Journal, seeds(), Variant::Copies);
+    }
 }
 
 #[test]

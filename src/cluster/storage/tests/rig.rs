@@ -32,17 +32,32 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Returns settings with segments and a journal so small that a few dozen batches roll and wrap
-    /// them.
+    /// Returns settings with segments and journal files so small that a few batches fill one.
     pub(super) fn small(mode: DurabilityMode, layout: LogLayout) -> Settings {
         let (segment_bytes, message_bytes_max) = (12 << 10, 8 << 10);
         Settings {
             log: LogConfig { segment_bytes, message_bytes_max, memory_bytes: 1, ..config(mode) },
-            storage: StorageConfig { layout, journal_bytes: 48 << 10, ..StorageConfig::default() },
+            storage: StorageConfig {
+                layout,
+                journal_file_bytes: 16 << 10,
+                ..StorageConfig::default()
+            },
             shards: 1,
             logs: 2,
         }
     }
+}
+
+/// Builds the batch of two records that [`Rig::append`] stores at `offset`.
+pub(super) fn batch(offset: i64, epoch: LeaderEpoch, value: &[u8]) -> Vec<u8> {
+    let mut builder = BatchBuilder::default();
+    builder.start(1000 + offset);
+    builder.push(0, None, value);
+    builder.push(0, None, b"");
+    let mut batch =
+        builder.finish_sequenced(ProducerId(1), ProducerEpoch(0), offset as i32).to_vec();
+    record::stamp(&mut batch, Offset(offset), epoch);
+    batch
 }
 
 pub(super) struct Replica {
@@ -72,6 +87,14 @@ impl Rig {
     }
 
     pub(super) fn with_pool(root: &Path, settings: &Settings, pool_bytes: usize) -> Rig {
+        Rig::try_start(root, settings, pool_bytes).unwrap()
+    }
+
+    pub(super) fn try_start(
+        root: &Path,
+        settings: &Settings,
+        pool_bytes: usize,
+    ) -> Result<Rig, StorageError> {
         let (preparer, scheduled) = Preparer::manual();
         let options = StorageOptions {
             broker: BrokerId(0),
@@ -82,7 +105,7 @@ impl Rig {
             pool_bytes,
             preparer: &preparer,
         };
-        let (mut shards, damages) = options.open().unwrap();
+        let (mut shards, damages) = options.open()?;
         let mut rig = Rig {
             root: root.to_path_buf(),
             config: settings.log,
@@ -100,7 +123,7 @@ impl Rig {
             let replica = rig.open(index, topic);
             rig.replicas.push(replica);
         }
-        rig
+        Ok(rig)
     }
 
     pub(super) fn directory(&self, index: usize) -> PathBuf {
@@ -116,8 +139,7 @@ impl Rig {
     }
 
     pub(super) fn recreate(&mut self, index: usize, topic: TopicId) {
-        let Replica { id, log, .. } = &mut self.replicas[index];
-        self.storage.delete_log(*id, log, &mut self.disk).unwrap();
+        self.storage.delete_log(&mut self.replicas[index].log, &mut self.disk);
         self.replicas[index] = self.open(index, topic);
     }
 
@@ -135,16 +157,7 @@ impl Rig {
         values: &[&[u8]],
     ) -> Vec<Vec<u8>> {
         let log = &mut self.replicas[index].log;
-        let batch = |(value, offset): (&&[u8], i64)| {
-            let mut builder = BatchBuilder::default();
-            builder.start(1000 + offset);
-            builder.push(0, None, value);
-            builder.push(0, None, b"");
-            let mut batch =
-                builder.finish_sequenced(ProducerId(1), ProducerEpoch(0), offset as i32).to_vec();
-            record::stamp(&mut batch, Offset(offset), epoch);
-            batch
-        };
+        let batch = |(value, offset): (&&[u8], i64)| batch(offset, epoch, value);
         let batches: Vec<_> =
             values.iter().zip((log.log_end_offset().0..).step_by(2)).map(batch).collect();
         let is_run = self.splices && batches.len() > 1;
@@ -221,6 +234,13 @@ impl Rig {
         }
     }
 
+    /// Settles, and lets so much time pass that the journal is tidied as an idle one.
+    pub(super) fn idle(&mut self) {
+        self.settle();
+        self.disk.now += 1_000_000_000;
+        self.settle();
+    }
+
     pub(super) fn close(mut self) {
         for replica in &mut self.replicas {
             replica.log.close(&mut self.disk).unwrap();
@@ -236,8 +256,14 @@ impl Rig {
             let next: Offset = match log.read(from, end, 1 << 20, &mut out)? {
                 Read::Memory { end_offset } => end_offset,
                 Read::Disk(read) => {
+                    self.jobs.extend(self.scheduled.try_iter());
                     assert!(log.submit_read(&mut self.disk, OperationId(0), &read));
-                    log.complete_disk_read(&read, self.disk.take_read(OperationId(0)), &mut out)?
+                    self.scheduled.try_iter().for_each(Job::run);
+                    let bytes = match self.storage.take_read() {
+                        Some((_, result)) => result.unwrap().freeze(),
+                        None => self.disk.take_read(OperationId(0)),
+                    };
+                    log.complete_disk_read(&read, bytes, &mut out)?
                 }
             };
             assert!(next > from, "nothing at {from}");

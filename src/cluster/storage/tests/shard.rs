@@ -31,10 +31,17 @@ pub(super) fn fill(rig: &mut Rig, count: usize) -> Vec<u8> {
     (0..count).map(commit).collect::<Vec<_>>().concat()
 }
 
+/// Creates the directories of all logs, for which their first batches would wait.
+fn make_files(rig: &mut Rig) {
+    rig.replicas.iter_mut().for_each(|replica| replica.log.make_files().unwrap());
+    rig.settle();
+}
+
 #[test]
 fn the_journal_commits_all_logs_with_one_write() {
     let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &Settings { logs: 30, ..settings });
+    make_files(&mut rig);
     (0..30).for_each(|index| drop(rig.append(index, EPOCH, b"value")));
     rig.turn(0..30);
     assert_eq!(rig.disk.pending.len(), 1);
@@ -45,18 +52,18 @@ fn the_journal_commits_all_logs_with_one_write() {
 }
 
 #[test]
-fn a_whole_group_takes_one_journal_write_and_one_segment_write_for_many_chunks() {
+fn a_whole_group_takes_one_journal_write_for_many_chunks() {
     for (group_commit, is_one_write) in [(GroupCommit::Bounded, false), (GroupCommit::Whole, true)]
     {
         let (root, mut settings) = fsync(LogLayout::Journal);
         settings.log.segment_bytes = 4 << 20;
-        settings.storage.journal_bytes = 8 << 20;
+        settings.storage.journal_file_bytes = 8 << 20;
         settings.storage.group_commit = group_commit;
         let mut rig = Rig::start(root.path(), &settings);
+        make_files(&mut rig);
         let written: Vec<u8> = (0..200).flat_map(|_| rig.append(0, EPOCH, &[7; 3500])).collect();
         assert!((600 << 10..900 << 10).contains(&written.len()));
         rig.turn([0]);
-        assert_eq!(rig.replicas[0].log.writes.stats.groups, 1, "a chunk holds only 64 KiB");
         rig.complete(0);
         rig.turn(None);
         assert_eq!(rig.replicas[0].log.durable_offset() == Offset(400), is_one_write);
@@ -88,62 +95,52 @@ fn a_closing_log_does_not_wait_for_one_sync_after_another() {
 }
 
 #[test]
-fn a_checkpoint_of_many_logs_takes_few_syncs_and_covers_them_all() {
-    let (root, settings) = fsync(LogLayout::Journal);
-    let settings = Settings { logs: 40, ..settings };
+fn rolls_and_retention_of_many_journaled_logs_take_only_the_syncs_of_their_writes() {
+    let (root, mut settings) = fsync(LogLayout::Journal);
+    (settings.logs, settings.storage.journal_file_bytes) = (40, 256 << 10);
     let mut rig = Rig::start(root.path(), &settings);
-    let written: Vec<_> = (0..40).map(|index| rig.append(index, EPOCH, b"value")).collect();
-    rig.turn(0..40);
-    rig.settle();
+    make_files(&mut rig);
     let images = power::simulate(Some(root.path()), 0, || {
-        rig.disk.now += 1_000_000_000;
+        (0..40).for_each(|index| drop(rig.append(index, EPOCH, b"value")));
+        rig.turn(0..40);
+        rig.settle();
+        for replica in &mut rig.replicas {
+            replica.log.advance_log_start(&mut rig.disk, Offset(2)).unwrap();
+        }
         rig.settle();
         power::take_images()
     });
-    assert_eq!(images.len(), 4, "after 32 logs, after the rest, the header, and now");
-    for image in images {
-        let root = directory(DurabilityMode::Fsync).unwrap();
-        image.write_to(root.path());
-        let mut rig = Rig::start(root.path(), &settings);
-        assert!((0..40).all(|index| rig.read(index).unwrap() == written[index]));
-    }
+    assert_eq!(images.len(), 3, "the batches, the start offsets, and now");
+    assert!(rig.replicas.iter().all(|replica| replica.log.stored_start_offset() == Offset(2)));
 }
 
 #[test]
-fn a_full_journal_holds_appends_back_until_a_checkpoint() {
+fn a_journal_holds_appends_back_until_its_next_file_is_ready() {
     let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
+    make_files(&mut rig);
     for _ in 0..20 {
         rig.append(0, EPOCH, &[7; 3500]);
         rig.turn([0]);
         rig.complete_all();
     }
-    assert_eq!(rig.replicas[0].log.durable_offset(), Offset(24), "twelve blocks fill the ring");
+    assert_eq!(rig.replicas[0].log.durable_offset(), Offset(8), "four blocks fill a file");
     rig.replicas[0].log.truncate(&mut rig.disk, Offset(30)).unwrap();
     rig.settle();
     assert_eq!(rig.replicas[0].log.durable_offset(), Offset(30));
 }
 
 #[test]
-fn groups_of_an_earlier_lap_are_not_replayed() {
-    for count in 10..30 {
-        let (root, settings) = fsync(LogLayout::Journal);
-        let written = fill(&mut Rig::start(root.path(), &settings), count);
-        let mut rig = Rig::start(root.path(), &settings);
-        assert!(rig.damages.is_empty() && rig.read(0).unwrap() == written, "{count}");
-    }
-}
-
-#[test]
 fn a_failed_journal_write_acknowledges_nothing() {
     let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
+    make_files(&mut rig);
     rig.append(0, EPOCH, b"value");
     rig.turn([0]);
     rig.disk.fails_next = true;
     rig.complete(0);
     let error = rig.try_turn([0]).unwrap_err().to_string();
-    assert!(error.ends_with("shard-0.journal: cannot write the journal"), "{error}");
+    assert!(error.ends_with("0.data: cannot write the journal"), "{error}");
     assert_eq!(rig.replicas[0].log.durable_offset(), Offset(0));
 }
 
@@ -152,40 +149,14 @@ fn a_corrupt_group_is_reported_and_a_torn_tail_is_not() {
     for (group, reports) in [(1, 1), (2, 0)] {
         let (root, settings) = fsync(LogLayout::Journal);
         fill(&mut Rig::start(root.path(), &settings), 3);
-        let path = root.path().join("journal/shard-0.journal");
+        let path = root.path().join("journal/shard-0/00000000000000000000.data");
         let mut bytes = fs::read(&path).unwrap();
-        bytes[(128 << 10) + group * 4096 + 1000] ^= 1;
+        bytes[group * 4096 + 1000] ^= 1;
         fs::write(&path, bytes).unwrap();
         let rig = Rig::start(root.path(), &settings);
         assert_eq!(rig.damages.len(), reports, "{:?}", rig.damages);
         assert_eq!(rig.replicas[0].log.log_end_offset(), Offset(2 * group as i64));
     }
-}
-
-#[test]
-fn a_journal_elsewhere_is_replayed_after_the_setting_has_gone() {
-    let ((root, mut settings), (other, plain)) =
-        (fsync(LogLayout::Journal), fsync(LogLayout::Segments));
-    let (mounted, unmounted) = (other.path().join("device"), other.path().join("away"));
-    settings.storage.journal_directory = Some(mounted.clone());
-    let written = fill(&mut Rig::start(root.path(), &settings), 2);
-    fs::rename(&mounted, &unmounted).unwrap();
-    let error = check_versions(root.path(), None).unwrap_err().to_string();
-    assert!(error.contains("journal-location") && error.contains("mount"), "{error}");
-    fs::rename(&unmounted, &mounted).unwrap();
-    assert!(Rig::start(root.path(), &plain).read(0).unwrap() == written);
-    assert_eq!(list_names(&mounted).unwrap(), [""; 0]);
-}
-
-#[test]
-fn an_idle_shard_completes_its_segments() {
-    let (root, settings) = fsync(LogLayout::Journal);
-    let mut rig = Rig::start(root.path(), &settings);
-    fill(&mut rig, 2);
-    assert_eq!(StoredBatches::open(&rig.directory(0)).unwrap().count(), 0);
-    rig.disk.now += 1_000_000_000;
-    rig.settle();
-    assert_eq!(StoredBatches::open(&rig.directory(0)).unwrap().count(), 2);
 }
 
 #[test]
@@ -232,7 +203,8 @@ fn retention_removes_segments_and_keeps_the_start_and_the_producers() {
                 (log.log_start_offset(), log.segment_summaries()),
                 (Offset(start), summaries)
             );
-            assert_eq!(list_segments(&rig.directory(0)).unwrap(), segments);
+            let files = if layout == LogLayout::Segments { segments } else { Vec::new() };
+            assert_eq!(list_segments(&rig.directory(0)).unwrap(), files);
             assert!(matches!(log.contents().producers.get(ProducerId(1)), KnownProducer::Known(_)));
         }
     }
@@ -256,16 +228,19 @@ fn any_flipped_bit_in_a_sealed_segment_fails_the_read() {
 
 #[test]
 fn every_file_of_a_newer_version_is_refused_by_name() {
-    let (root, settings) = fsync(LogLayout::Journal);
+    let (root, settings) = fsync(LogLayout::Segments);
     let mut rig = Rig::start(root.path(), &settings);
     fill(&mut rig, 7);
     rig.replicas[0].log.advance_log_start(&mut rig.disk, Offset(1)).unwrap();
     rig.settle();
+    drop(rig);
+    let rig = Rig::start(root.path(), &fsync(LogLayout::Journal).1);
     let log = rig.directory(0);
     rig.close();
     let names = list_names(&log).unwrap().into_iter().filter(|name| !name.ends_with(".log"));
+    let checkpoints = ["journal/shard-0.journal", "journal/shard-0.copy"];
     for path in
-        names.map(|name| log.join(name)).chain([root.path().join("journal/shard-0.journal")])
+        names.map(|name| log.join(name)).chain(checkpoints.map(|name| root.path().join(name)))
     {
         let intact = fs::read(&path).unwrap();
         let mut newer = intact.clone();
@@ -375,7 +350,7 @@ fn no_power_loss_leaves_records_without_their_topic_id() {
         let root = directory(mode).unwrap();
         image.write_to(root.path());
         let log = root.path().join("topic-0");
-        if crate::cluster::storage::StoredBatches::open(&log).unwrap().count() > 0 {
+        if StoredBatches::open(&log).unwrap().count() > 0 {
             assert!(crate::cluster::storage::topic_of(&log).is_some());
             with_records += 1;
         }

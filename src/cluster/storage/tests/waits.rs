@@ -4,7 +4,6 @@
 use super::bench::directory;
 use super::rig::{Rig, Settings};
 use super::shard::EPOCH;
-use crate::cluster::storage::activity::Disk;
 use crate::kafka::types::{CommitRoute, DurabilityMode, LogLayout, TopicId};
 
 /// Runs `test` on two logs whose files exist.
@@ -17,10 +16,10 @@ fn with_logs(mode: DurabilityMode, layout: LogLayout, test: impl FnOnce(&mut Rig
     append(&mut rig, 0);
     append(&mut rig, 1);
     rig.settle();
-    assert_eq!(awaited(&rig), []);
+    assert_eq!(awaited(&rig), 0);
     test(&mut rig);
     rig.settle();
-    assert_eq!(awaited(&rig), []);
+    assert_eq!(awaited(&rig), 0);
 }
 
 fn append(rig: &mut Rig, index: usize) {
@@ -28,8 +27,8 @@ fn append(rig: &mut Rig, index: usize) {
     rig.turn([index]);
 }
 
-fn awaited(rig: &Rig) -> Vec<Disk> {
-    rig.storage.preparer().activity().waits().iter().map(|wait| wait.disk).collect()
+fn awaited(rig: &Rig) -> usize {
+    rig.storage.preparer().activity().waits().len()
 }
 
 /// Appends and completes writes, while no background task runs, until records have to wait.
@@ -40,23 +39,23 @@ fn append_until_blocked(rig: &mut Rig) {
         if rig.replicas[0].log.undurable_bytes() > 0 {
             return;
         }
-        assert_eq!(awaited(rig), []);
+        assert_eq!(awaited(rig), 0);
     }
     panic!("the log never needed a background task");
 }
 
 #[test]
 fn a_wait_lasts_until_its_own_write_completes() {
-    for (layout, disk) in [(LogLayout::Segments, Disk::Data), (LogLayout::Journal, Disk::Journal)] {
+    for (_, layout) in LogLayout::ALL {
         with_logs(DurabilityMode::Fsync, layout, |rig| {
             let activity = rig.storage.preparer().activity();
             append(rig, 0);
             let (first, completions) = (activity.waits(), activity.completions());
             append(rig, 0);
-            assert_eq!((awaited(rig), activity.waits()), (vec![disk], first.clone()));
+            assert_eq!((awaited(rig), activity.waits()), (1, first.clone()));
             let changed = rig.complete(0);
             rig.turn(changed);
-            assert_eq!((awaited(rig), activity.completions()), (vec![disk], completions + 1));
+            assert_eq!((awaited(rig), activity.completions()), (1, completions + 1));
             assert_ne!(activity.waits(), first);
         });
     }
@@ -69,7 +68,7 @@ fn a_write_into_the_page_cache_is_no_completion_of_the_device() {
         let completions = activity.completions();
         append(rig, 0);
         rig.complete_all();
-        assert_eq!((awaited(rig), activity.completions()), (vec![], completions));
+        assert_eq!((awaited(rig), activity.completions()), (0, completions));
     });
 }
 
@@ -82,7 +81,7 @@ fn a_background_task_is_awaited_only_once_it_holds_records_back() {
     ] {
         with_logs(mode, layout, |rig| {
             append_until_blocked(rig);
-            assert_eq!(awaited(rig), [Disk::Data], "{mode}, {layout:?}");
+            assert_eq!(awaited(rig), 1, "{mode}, {layout:?}");
         });
     }
 }
@@ -92,8 +91,8 @@ fn a_deleted_log_waits_for_nothing() {
     with_logs(DurabilityMode::Fsync, LogLayout::Segments, |rig| {
         append_until_blocked(rig);
         let replica = &mut rig.replicas[0];
-        rig.storage.delete_log(replica.id, &mut replica.log, &mut rig.disk).unwrap();
-        assert_eq!(awaited(rig), []);
+        rig.storage.delete_log(&mut replica.log, &mut rig.disk);
+        assert_eq!(awaited(rig), 0);
         rig.replicas[0] = rig.open(0, TopicId([2; 16]));
     });
 }

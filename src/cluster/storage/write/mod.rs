@@ -69,8 +69,8 @@ pub(super) struct Writes {
     pub(super) durable_offset: Offset,
     undurable_bytes: usize,
     /// The handle that tells the hung-disk check that records are not durable yet, whether they
-    /// wait for their own write or for a background task. Under the journal layout the journal
-    /// reports this instead.
+    /// wait for their own write or for a background task. A journal reports its own
+    /// writes.
     pub(super) waiter: Waiter,
     /// The log's counters, except those about segments, which `Segments` keeps.
     pub(super) stats: LogStats,
@@ -164,6 +164,13 @@ impl Writes {
     pub(super) fn begin_at(&mut self, place: LogPosition) {
         self.tail.reset(place);
         self.flushing.cut(place.segment, place.offset);
+    }
+
+    /// Drops the batches in memory, which end at `place` and were written without an event loop.
+    pub(super) fn written_up_to(&mut self, place: LogPosition) {
+        self.begin_at(place);
+        self.tail.forget_oldest(place.offset);
+        (self.durable_offset, self.undurable_bytes) = (place.offset, 0);
     }
 
     /// Drops the batches from `place` on, for a truncation.

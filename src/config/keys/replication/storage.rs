@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::config::keys::units::{self, Scalar};
+use crate::config::keys::units::Scalar;
 use crate::config::keys::values::{Bytes, Values, bytes, time};
 use crate::kafka::types::Preparation;
 

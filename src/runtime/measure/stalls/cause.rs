@@ -52,7 +52,7 @@ causes! {
     Discard = "discard", "deletion (discard)", "mount without discard, and run fstrim when idle";
     OtherWriter = "other_writer", "other writer", "stop it, or give the brokers their own drive";
     SegmentWait = "segment_wait", "wait for a segment", "lower the rate, or use a faster drive";
-    Checkpoint = "checkpoint", "journal checkpoint", "put journal_directory on another drive";
+    Checkpoint = "checkpoint", "journal checkpoint", "use a faster drive";
     RollFlush = "roll_flush", "segment roll", "lower segment_bytes";
     WriteBack = "write_back", "write-back", "lower vm.dirty_background_bytes";
     Device = "device", "slow device", "check the volume's limits, or use a faster drive";

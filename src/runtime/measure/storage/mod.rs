@@ -64,7 +64,7 @@ counters! {
     JournalBytes = "journal_bytes",
     /// Zeros written to prepare segments.
     ZeroFillBytes = "zero_fill_bytes",
-    /// Writes of commit groups over written blocks: recycled, zero-filled or a journal's.
+    /// Writes of commit groups over written blocks: recycled, zero-filled or reused by a journal.
     Overwrites = "overwrites",
     /// Writes of commit groups that extend a file or fill reserved space.
     AllocatingWrites = "allocating_writes",
@@ -76,7 +76,7 @@ counters! {
     Deletions = "deletions",
     /// Segments whose file was not ready, or whose writes were slowed to the drive's rate.
     SegmentWaits = "segment_waits",
-    /// Times a full journal held appends back.
+    /// Times that appends waited for a journal's next file.
     JournalWaits = "journal_waits",
     /// Bytes of batches that a new leader queued for another upload to the remote WAL.
     RepublishedBytes = "republished_bytes",
@@ -94,7 +94,7 @@ counters! {
 pub(crate) enum Awaited {
     /// The next segment's file, or the sealing of earlier segments.
     Segment,
-    /// Space in a full journal.
+    /// A journal's next file.
     Journal,
 }
 

@@ -100,8 +100,8 @@ impl Account {
 fn stayed_dirty(run: Run<'_>) -> bool {
     let Some(logs) = run.cell.write_back() else { return false };
     let counts = &run.repeat.counts;
-    // With a journal, or with segments that are filled with zeros in advance, segments are left
-    // dirty by design.
+    // With an earlier release's journal, or with segments that are filled with zeros in advance,
+    // segments are left dirty by design.
     if run.writes_per_byte() > 1.0 || counts.acknowledged_records < counts.due_records {
         return false;
     }

@@ -15,7 +15,7 @@ use crate::studies::shared::cost;
 use crate::studies::shared::disk_probes::PROBE_ERROR;
 use crate::studies::shared::need::{Need, asked_mode};
 use crate::studies::shared::plan::REPLICAS;
-use crate::studies::shared::rolls::{has_journal, is_zero_filled, stored_record_bytes};
+use crate::studies::shared::rolls::{has_ring_journal, is_zero_filled, stored_record_bytes};
 use crate::studies::shared::segments;
 use crate::studies::shared::stored::Record;
 use crate::studies::shared::tail::Tail;
@@ -248,7 +248,7 @@ impl Run<'_> {
     /// Returns how many times each byte is written. Padding is not counted, because it shrinks
     /// under load as more batches are committed together.
     pub(super) fn writes_per_byte(&self) -> f64 {
-        cost::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
+        cost::writes_per_byte(has_ring_journal(self.result, self.cell), is_zero_filled(self.cell))
     }
 
     /// Returns the bytes per second that each replica needs its disk to write.

@@ -97,14 +97,16 @@ fn records_behind_a_hung_drive_count_with_their_wait_whoever_uses_the_cpus() {
 }
 
 #[test]
-fn a_cap_too_small_for_journals_or_zero_fill_is_named_before_the_run() {
-    for setting in ["log_layout=journal", "segment_preparation=zero-fill"] {
-        let case = case(World::default(), Ackmark, "fsync", 1.0, None)
-            .with(&format!("--budget 17s --max-write 0.5GB --set {setting}"));
-        let mode = case.run().unwrap().mode;
-        assert!(mode.run.is_none(), "{setting}");
-        assert_eq!(case.with(&mode.advice.unwrap()).run().unwrap().mode.outcome, Holds);
-    }
+fn a_cap_too_small_for_zero_fill_is_named_before_the_run_and_suffices_for_a_journal() {
+    let capped = |setting: &str| {
+        case(World::default(), Ackmark, "fsync", 1.0, None)
+            .with(&format!("--budget 17s --max-write 0.5GB --set {setting}"))
+    };
+    let case = capped("segment_preparation=zero-fill");
+    let mode = case.run().unwrap().mode;
+    assert!(mode.run.is_none());
+    assert_eq!(case.with(&mode.advice.unwrap()).run().unwrap().mode.outcome, Holds);
+    assert!(capped("log_layout=journal").run().unwrap().mode.run.is_some());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Replays the journals at start-up, so that every log's own files hold what was durable.
+//! Replays the rings at start-up, so that every log's own files hold what was durable.
 //!
 //! Replay runs before any log is opened, so the layout and shard count may differ from the last
 //! start. A first pass reduces the entries of each log to their net effect. That can be applied any
@@ -10,11 +10,13 @@ use std::path::Path;
 
 use super::effect::Effect;
 use super::file::JournalFile;
-use super::format::{Entry, GROUP_HEADER_BYTES, GroupHeader, Header};
+use super::format::{Entry, Header};
 use super::location::{Location, Owner};
 use super::marker::Marker;
 use crate::cluster::storage::disk::device;
 use crate::cluster::storage::format::scan::Window;
+use crate::cluster::storage::journal::format::{GROUP_HEADER_BYTES, GroupHeader};
+use crate::cluster::storage::journal::recovery::group_at;
 use crate::cluster::storage::{Preparer, StorageError};
 use crate::config::node::LogConfig;
 use crate::kafka::types::TopicPartition;
@@ -166,14 +168,6 @@ impl Ring<'_> {
         is_wanted: impl Fn(&GroupHeader) -> bool,
     ) -> Result<Option<&[u8]>, StorageError> {
         let position = self.header.file_position(position);
-        if position >= self.window.length() {
-            return Ok(None);
-        }
-        match GroupHeader::decode(self.window.bytes(position, GROUP_HEADER_BYTES)?) {
-            Some(group) if group.incarnation == self.header.incarnation && is_wanted(&group) => {
-                Ok(group.entries(self.window.bytes(position, group.length)?))
-            }
-            _ => Ok(None),
-        }
+        group_at(&mut self.window, position, self.header.incarnation, is_wanted)
     }
 }

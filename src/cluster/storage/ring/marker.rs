@@ -4,11 +4,9 @@
 //! The marker reveals a journal that is missing, or is not the one that belongs to these logs.
 //! Because it has no contents, it can be created on a full disk.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use crate::cluster::storage::StorageError;
-use crate::cluster::storage::disk::device;
 use crate::cluster::storage::segment::{list_names, remove_if_there};
 
 const SUFFIX: &str = ".in-use";
@@ -30,12 +28,6 @@ impl Marker {
     /// Returns the path that this marker's journal has in `directory`.
     pub(super) fn journal(&self, directory: &Path) -> PathBuf {
         directory.join(self.0.with_extension("").file_stem().unwrap_or_default())
-    }
-
-    /// Creates the marker durably.
-    pub(super) fn create(&self) -> Result<(), StorageError> {
-        File::create(&self.0).map_err(StorageError::io("create the file", &self.0))?;
-        device::sync_parent(&self.0)
     }
 
     /// Removes the marker, which is durable once the directory is synced. A marker that is left

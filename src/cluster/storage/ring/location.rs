@@ -1,4 +1,4 @@
-//! Finds a broker's journals, and decides whether they are its own.
+//! Finds a broker's rings, and decides whether they are its own.
 //!
 //! By default they are in `journal` within the data directory. Under `journal_directory` they get a
 //! subdirectory with a random name. The data directory's file `journal-location` points to it, so
@@ -9,20 +9,18 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use uuid::Uuid;
-
-use super::file::JournalFile;
+use super::format::VERSION;
 use super::marker::Marker;
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::device;
 use crate::cluster::storage::format::checkpoint::{self, Lines, TEMPORARY_SUFFIX};
 use crate::cluster::storage::format::versions;
-use crate::cluster::storage::open::make_directory;
+use crate::cluster::storage::journal::checkpoint::version;
+use crate::cluster::storage::journal::files::DIRECTORY;
 use crate::cluster::storage::segment::{list_names, remove_if_there};
 
 const LOCATION_FILE: &str = "journal-location";
 const OWNER_FILE: &str = "owner";
-pub(crate) const DEFAULT_DIRECTORY: &str = "journal";
 const SUFFIX: &str = ".journal";
 
 /// The owner of a directory of journals. Only the owner may change them.
@@ -61,7 +59,7 @@ impl Location {
             data_directory: data_directory.to_path_buf(),
             parent: parent.map(absolute).transpose()?,
             stored: load_path(&file)?,
-            directory: data_directory.join(DEFAULT_DIRECTORY),
+            directory: data_directory.join(DIRECTORY),
             owner: Owner::ThisBroker,
         };
         let Some(stored) = location.stored.clone() else { return Ok(location) };
@@ -104,14 +102,19 @@ impl Location {
         Ok(names.map(|name| self.directory.join(name)).collect())
     }
 
+    /// Returns the rings. The checkpoint of a later journal has the same name, but a newer version
+    /// and a directory beside it.
     pub(super) fn journals(&self) -> Result<Vec<PathBuf>, StorageError> {
-        self.files(SUFFIX)
+        let mut paths = self.files(SUFFIX)?;
+        paths.retain(|path| {
+            version(&versions::head(path)) <= Some(VERSION) && !path.with_extension("").is_dir()
+        });
+        Ok(paths)
     }
 
-    /// Refuses journals of a newer format; changes nothing.
+    /// Refuses an `owner` file of a newer format; changes nothing.
     pub(in crate::cluster::storage) fn check_versions(&self) -> Result<(), StorageError> {
-        versions::check_text(&self.directory.join(OWNER_FILE))?;
-        self.journals()?.iter().try_for_each(|path| JournalFile::open(path).map(drop))
+        versions::check_text(&self.directory.join(OWNER_FILE))
     }
 
     /// Removes the temporary journal files that an interrupted start left, if this broker owns the
@@ -131,56 +134,31 @@ impl Location {
         if markers.is_empty() { Ok(()) } else { device::sync_directory(&self.data_directory) }
     }
 
-    /// Returns the paths for `count` journals in the configured directory. Removes this broker's
-    /// other journals, which must have been replayed.
-    pub(in crate::cluster::storage) fn assign(
+    /// Removes this broker's rings, which must have been replayed, and the pointer to them.
+    pub(in crate::cluster::storage) fn retire(
         &self,
-        count: usize,
         warnings: &mut Vec<String>,
-    ) -> Result<Vec<PathBuf>, StorageError> {
-        let (old, is_own) = (&self.directory, self.owner == Owner::ThisBroker);
-        let is_kept = is_own && self.stored.is_some() && self.is_in_parent(old);
-        let external = self.parent.as_ref().filter(|_| count > 0).map(|parent| match is_kept {
-            true => old.clone(),
-            false => parent.join(format!("journal-{}", Uuid::new_v4().simple())),
-        });
-        let directory = external.clone().unwrap_or(self.data_directory.join(DEFAULT_DIRECTORY));
-        let path = |shard| directory.join(format!("shard-{shard}{SUFFIX}"));
-        let paths: Vec<PathBuf> = (0..count).map(path).collect();
-        for unused in self.journals()?.iter().filter(|path| is_own && !paths.contains(path)) {
-            remove_if_there(unused)?;
+    ) -> Result<(), StorageError> {
+        let is_own = self.owner == Owner::ThisBroker;
+        if is_own {
+            self.journals()?.iter().try_for_each(|path| remove_if_there(path))?;
         }
-        if count > 0 {
-            make_directory(&directory)?;
+        if self.stored.is_some() {
+            let file = self.data_directory.join(LOCATION_FILE);
+            remove_if_there(&file)?;
+            device::sync_parent(&file)?;
         }
-        self.point_to(external.as_deref())?;
-        if !is_own {
+        if is_own {
+            remove_empty(&self.directory);
+        } else {
             warnings.push(format!(
                 "{}: left as it is, since it {} to the data directory of which this one is a copy; \
                  this broker no longer uses it",
-                old.display(),
+                self.directory.display(),
                 if self.owner == Owner::Another { "belongs" } else { "may belong" },
             ));
-        } else if directory != *old || count == 0 {
-            remove_empty(old);
         }
-        Ok(paths)
-    }
-
-    /// Points `journal-location` to the `external` directory, or removes it for the default one.
-    /// Only changes are written, so that an ordinary start succeeds on a full disk.
-    fn point_to(&self, external: Option<&Path>) -> Result<(), StorageError> {
-        let file = self.data_directory.join(LOCATION_FILE);
-        let Some(directory) = external else {
-            remove_if_there(&file)?;
-            return self.stored.as_ref().map_or(Ok(()), |_| device::sync_parent(&file));
-        };
-        let stored = store_path(&directory.join(OWNER_FILE), &absolute(&self.data_directory)?)
-            .and_then(|()| store_path(&file, directory));
-        if stored.is_err() && load_path(&file)?.is_none_or(|stored| stored != directory) {
-            remove_empty(directory);
-        }
-        stored
+        Ok(())
     }
 }
 
@@ -198,13 +176,6 @@ fn load_path(file: &Path) -> Result<Option<PathBuf>, StorageError> {
     let mut lines = Lines::new(file, &text);
     lines.literal("0")?;
     lines.next_with("a path", |line| Some(PathBuf::from(line))).map(Some)
-}
-
-fn store_path(file: &Path, path: &Path) -> Result<(), StorageError> {
-    if !load_path(file).is_ok_and(|stored| stored.as_deref() == Some(path)) {
-        checkpoint::replace(file, format!("0\n{}\n", path.display()).as_bytes())?;
-    }
-    device::sync_parent(file)
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, StorageError> {

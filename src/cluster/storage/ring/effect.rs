@@ -5,17 +5,10 @@ use std::path::PathBuf;
 
 use super::format::{Change, Entry};
 use super::replay::Replay;
-use crate::cluster::storage::disk::device;
 use crate::cluster::storage::format::checkpoint;
-use crate::cluster::storage::memory::tail::Tail;
-use crate::cluster::storage::memory::tail_chunk::LogPosition;
-use crate::cluster::storage::open::{LogOptions, segment_spec};
 use crate::cluster::storage::{PartitionLog, StorageError, delete};
-use crate::config::node::LogConfig;
 use crate::kafka::record::{self, BatchHeader, parse_batch};
-use crate::kafka::types::{
-    DurabilityMode, Offset, PartitionId, Preparation, TopicId, TopicPartition,
-};
+use crate::kafka::types::{Offset, PartitionId, TopicId, TopicPartition};
 
 /// The net effect of a journal's entries on one log, with its fields in the order in which they are
 /// applied. Entries are identified by their numbers in the journal.
@@ -33,8 +26,6 @@ pub(super) struct Effect {
     held: Vec<u8>,
     /// The log, which is opened for the first write.
     log: Option<PartitionLog>,
-    /// Whether the active segment was written to and closed without a sync.
-    needs_sync: bool,
     /// Whether the log's files cannot be continued by the journal's remaining batches, which are
     /// then not replayed.
     is_damaged: bool,
@@ -52,7 +43,6 @@ impl Effect {
             start_offset: Offset::ZERO,
             held: Vec::new(),
             log: None,
-            needs_sync: false,
             is_damaged: false,
         }
     }
@@ -110,31 +100,16 @@ impl Effect {
             return Ok(());
         }
         self.append_held(replay)?;
-        let Some(log) = &mut self.log else { return Ok(()) };
-        log.finish_background()?;
-        log.segments.background.queue.drain().close_segment();
-        self.needs_sync = true;
-        let (segment, offset) = (log.segments.active().base_offset, log.log_end_offset());
-        let end = LogPosition { segment, position: log.writes.tail.append_position(), offset };
-        log.writes.tail = Tail::new(replay.config, log.segments.spec, None, end);
-        Ok(())
+        self.log.as_mut().map_or(Ok(()), PartitionLog::write_copied)
     }
 
     /// Applies the remaining batches and the log start offset, and syncs the log.
     pub(super) fn finish(mut self, replay: &mut Replay<'_>) -> Result<(), StorageError> {
         self.append_held(replay)?;
         let Some(mut log) = self.log else { return Ok(()) };
+        log.write_copied()?;
         log.expire_below(self.start_offset.min(log.log_end_offset()));
-        log.finish_background()?;
-        // Only the active segment needs a sync, because the earlier ones were synced after their
-        // roll.
-        let path = &log.segments.active().path;
-        if self.needs_sync && path.exists() {
-            let synced = device::sync_data(&device::open_segment(path, false, false)?);
-            synced.map_err(StorageError::io("sync the segment", path))?;
-        }
-        log.sync_for_checkpoint(None);
-        log.finish_background()
+        log.sync_copied()
     }
 
     fn append_held(&mut self, replay: &mut Replay<'_>) -> Result<(), StorageError> {
@@ -163,14 +138,14 @@ impl Effect {
             self.give_up(replay, "holds another topic");
             return Ok(());
         }
-        let config = &LogConfig { durability: DurabilityMode::PageCache, ..*replay.config };
-        let spec = segment_spec(config, Preparation::Growing, 1);
-        let mut options =
-            LogOptions::standalone(&self.directory, self.topic_id, config, spec, replay.preparer);
-        options.is_journaled = true;
         // Recovery keeps the valid prefix of the files, which reaches at least to the journal's
         // checkpoint.
-        let (mut log, _) = options.open()?;
+        let (mut log, _) = PartitionLog::open_copy(
+            &self.directory,
+            self.topic_id,
+            replay.config,
+            replay.preparer,
+        )?;
         if let Some(damaged) = log.lone_epoch().filter(|lone| lone.is_contradicted) {
             // Drop the batch with the damaged epoch. The journal may still hold it and those after
             // it.
