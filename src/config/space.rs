@@ -68,22 +68,15 @@ impl Workload {
             written = written.min(2 * self.load.write_bytes_max);
         }
         let segments = self.cluster.segment_bytes * logs;
-        let mut retained = self.cluster.retention_bytes.map_or(u64::MAX, |limit| {
+        let retained = self.cluster.retention_bytes.map_or(u64::MAX, |limit| {
             sum([
                 limit.saturating_mul(logs),
                 2 * segments,
                 per_second.saturating_mul(DELETION_DELAY_S),
             ])
         });
-        let (layout, preparation) = self.storage_method(cell);
-        if layout == LogLayout::Journal {
-            // A journal frees whole files, so it also holds expired batches: up to half as many
-            // bytes as are retained, and a fixed amount for each shard.
-            let shards = (self.cluster.brokers * cell.cluster.shards) as u64;
-            let fixed = shards * (JOURNAL_OVERHEAD_BYTES - JOURNAL_AHEAD_BYTES);
-            retained = sum([retained, retained / 2, fixed]);
-        }
-        let ahead = match preparation {
+        let retained = self.with_expired_bytes(cell, retained);
+        let ahead = match self.storage_method(cell).1 {
             Preparation::ZeroFill => 2 * segments,
             Preparation::Fallocate | Preparation::Recycle => {
                 written.min(segments).max(RESERVED_BYTES_MIN * logs)
@@ -91,6 +84,17 @@ impl Workload {
             Preparation::Growing => REPLICA_BYTES * logs,
         };
         written.min(retained).saturating_add(ahead)
+    }
+
+    /// Returns the space that the logs of `cell` take while they retain `bytes`. A journal frees whole
+    /// files, so it also holds expired batches: up to half as many bytes, and a fixed amount for each
+    /// shard.
+    pub(crate) fn with_expired_bytes(&self, cell: &Cell, bytes: u64) -> u64 {
+        if self.storage_method(cell).0 != LogLayout::Journal {
+            return bytes;
+        }
+        let shards = (self.cluster.brokers * cell.cluster.shards) as u64;
+        sum([bytes, bytes / 2, shards * (JOURNAL_OVERHEAD_BYTES - JOURNAL_AHEAD_BYTES)])
     }
 
     /// Returns the bytes of padding per second that one replica of each partition writes, assuming

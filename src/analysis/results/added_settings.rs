@@ -42,7 +42,7 @@ fn removed() -> [(&'static str, Value); 2] {
 /// Returns whether the setting `key` is one that only earlier releases had. The key may have a
 /// prefix that names a part or an incident.
 pub(crate) fn is_removed(key: &str) -> bool {
-    removed().iter().any(|(name, _)| key.ends_with(&format!("cluster.{name}")))
+    removed().iter().any(|(name, _)| key == *name || key.ends_with(&format!("cluster.{name}")))
 }
 
 /// Returns whether the journals of the release that ran `workload` wrote every batch twice.

@@ -206,7 +206,11 @@ fn enough_producers(wishes: &Wishes, start: &Start<'_>, partitions: u32) -> u32 
 fn check(start: &Start<'_>, workload: &Workload) -> Result<()> {
     let (host, machine) = (&start.host, start.probes.machine);
     cost::check_memory(workload, host.memory_bytes).map_err(SurveyError::Room)?;
-    let needed = (on_fullest_disk(start, cost::fixed_bytes(workload)) / SPACE_FRACTION) as u64;
+    // The logs' own estimate leaves room for a journal's expired batches, but not for its fixed part.
+    let journals =
+        workload.planned_journal_bytes() + workload.with_expired_bytes(&workload.cells()[0], 0);
+    let fixed_bytes = cost::fixed_bytes(workload) + journals as f64;
+    let needed = (on_fullest_disk(start, fixed_bytes) / SPACE_FRACTION) as u64;
     if needed > host.free_bytes {
         return Err(SurveyError::Room(Shortage::Space { needed, free: host.free_bytes }));
     }

@@ -107,7 +107,8 @@ pub(crate) fn occupied_bytes(workload: &Workload, copies: usize, deletes_cluster
         let beyond = (SPARE_SEGMENTS + OVERDUE_SEGMENTS) * cluster.segment_bytes;
         let per_log = limit.unwrap_or(u64::MAX).saturating_add(beyond);
         let logs = u64::from(REPLICAS * cell.partitions);
-        per_log.saturating_mul(logs).min(workload.planned_cell_bytes(cell)) as f64
+        let retained = workload.with_expired_bytes(cell, per_log.saturating_mul(logs));
+        retained.min(workload.planned_cell_bytes(cell)) as f64
     };
     let blocks = workload.blocks();
     let each = blocks.iter().map(|block| block.cells.iter().map(&of_cell).sum::<f64>());

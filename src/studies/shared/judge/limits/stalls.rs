@@ -30,7 +30,7 @@ pub(super) const ROWS: &[Limit] = &[
     stall!(
         Checkpoint,
         OF_DRIVE,
-        "checkpoint. The drive is busy while the journal is copied into the segments"
+        "checkpoint. Appends wait for the journal's next file, or for batches that it copies"
     ),
     stall!(Discard, OF_FILES, "discard. The drive pauses to discard (TRIM) deleted segments"),
     stall!(SegmentWait, OF_FILES, "segment wait. The drive is slow to provide new segment files"),
