@@ -9,6 +9,7 @@
 //! |---|---|
 //! | stored bytes and names | `format`, `checkpoint`, `link`, `files` |
 //! | what each log holds, and where | `catalog`, `store` |
+//! | writes | this file, `prefault` |
 //! | reads | `reading`, `offline` |
 //! | freeing space | `upkeep`, `policy`, `home`, `journals` |
 //! | start-up | `startup`, `recovery` |
@@ -22,6 +23,7 @@ pub(super) mod journals;
 pub(super) mod link;
 pub(super) mod offline;
 mod policy;
+mod prefault;
 pub(super) mod reading;
 pub(super) mod recovery;
 pub(super) mod startup;
@@ -37,6 +39,7 @@ use crossbeam::channel::{Receiver, unbounded};
 
 use self::catalog::Record;
 use self::format::{Change, ENTRY_HEADER_BYTES, Entry, GROUP_HEADER_BYTES, GroupHeader, Mark};
+use self::prefault::Prefault;
 use self::reading::{FinishedRead, Reader};
 use self::upkeep::{Done, ReadyFile, Rest, Task, Upkeep};
 use super::StorageError;
@@ -135,12 +138,14 @@ struct OpenFile {
     id: FileId,
     limit: u64,
     is_reused: bool,
+    /// The byte position up to which the page cache has been filled ahead of the writes.
+    prefaulted: u64,
 }
 
 impl OpenFile {
     fn register(ready: ReadyFile, is_direct: bool, io: &mut dyn Io) -> OpenFile {
         let ReadyFile { file, limit, is_reused } = ready;
-        OpenFile { id: io.register_file(file.into(), is_direct), limit, is_reused }
+        OpenFile { id: io.register_file(file.into(), is_direct), limit, is_reused, prefaulted: 0 }
     }
 }
 
@@ -314,9 +319,23 @@ impl Journal {
         counters.add(Counter::JournalBytes, padded as u64);
         counters.add(Counter::Syncs, u64::from(sync != Sync::None));
         self.waiter.set(true);
+        if !mode.is_direct() && !self.file.is_reused {
+            self.prefault_after(position);
+        }
         match submit(io, self.reader.store.preparer.faults(), write, Vec::new(), mode.is_direct()) {
             Ok(Some(_)) => Ok(()),
             finished => self.written(operation, finished.map(drop)),
+        }
+    }
+
+    /// Prepares the page cache for the writes after the last one, which began at byte `position`.
+    fn prefault_after(&mut self, position: u64) {
+        let (file, store) = (&mut self.file, &self.reader.store);
+        let written = position..self.submitted.position;
+        if let Some(bytes) = prefault::next_range(written, file.prefaulted, file.limit) {
+            file.prefaulted = bytes.end;
+            let path = store.files.data(self.submitted.file);
+            store.preparer.run(Arc::new(Prefault { path, bytes }));
         }
     }
 

@@ -138,8 +138,11 @@ impl Upkeep {
         let limit = self.file_bytes.max(margin.end);
         let allocated = allocate_journal(&file, &path, limit, margin);
         allocated.map_err(StorageError::io("prepare the journal", &path))?;
-        // Direct writes would have to evict cached pages, and buffered ones gain nothing from them.
-        device::drop_clean_pages(&file);
+        // Direct writes would have to evict cached pages, and the large folios that a recovery has
+        // read would slow down small syncs. A reused file's pages spare buffered writes some work.
+        if position > 0 || self.store.config.durability.is_direct() {
+            device::drop_clean_pages(&file);
+        }
         device::sync_directory(self.store.files.directory())?;
         let is_reused = is_reused && device::written_bytes(&path) > position;
         Ok(ReadyFile { file, limit, is_reused })
