@@ -8,7 +8,8 @@ use std::process::{Command, Stdio};
 
 use ackmark::internals::faults::loop_disk::{LoopDisk, enter_mount_namespace};
 use ackmark::internals::record::BatchBuilder;
-use ackmark::internals::types::{Acks, DurabilityMode, ErrorCode};
+use ackmark::internals::storage::default_route;
+use ackmark::internals::types::{Acks, DurabilityMode, ErrorCode, LogLayout};
 
 use crate::client::{command, committed_values, produce, wait_for};
 use crate::cluster::{Cluster, Shape, wait};
@@ -18,11 +19,11 @@ use crate::log_rules::{list_offset, produce_batch};
 const RESERVE: &str = "disk-reserve";
 
 /// Runs `test` with broker 1 on an empty ext4 of 32 MiB, where it has the `partitions` of topic `t`.
-fn on_small_disk(mode: DurabilityMode, partitions: usize, test: impl FnOnce(&mut Cluster)) {
+fn on_small_disk(shape: Shape, partitions: usize, test: impl FnOnce(&mut Cluster)) {
     if let Err(error) = enter_mount_namespace() {
         return eprintln!("SKIPPED: {error}");
     }
-    let mut cluster = Cluster::start(Shape::plain(mode));
+    let mut cluster = Cluster::start(shape);
     cluster.stop_broker(1);
     let data_dir = cluster.data_dir(1);
     let _disk = LoopDisk::create(&data_dir.with_extension("image"), &data_dir, 32 << 20).unwrap();
@@ -60,7 +61,7 @@ fn fill(path: &Path) {
 
 #[test]
 fn first_records_of_many_partitions_do_not_reserve_the_whole_disk() {
-    on_small_disk(DurabilityMode::Fsync, 60, |cluster| {
+    on_small_disk(Shape::plain(DurabilityMode::Fsync), 60, |cluster| {
         let mut batch = BatchBuilder::default();
         batch.start(0);
         batch.push(0, None, b"value");
@@ -70,7 +71,7 @@ fn first_records_of_many_partitions_do_not_reserve_the_whole_disk() {
 
 #[test]
 fn a_direct_mode_starts_on_a_full_disk_and_removes_a_deleted_topic() {
-    on_small_disk(DurabilityMode::DirectDsync, 1, |cluster| {
+    on_small_disk(Shape::plain(DurabilityMode::DirectDsync), 1, |cluster| {
         create(cluster, "large", 1);
         for topic in ["t", "large"] {
             wait_for(topic, || produce(cluster.address(1), topic, Acks::All, "value").ok());
@@ -91,7 +92,7 @@ fn a_direct_mode_starts_on_a_full_disk_and_removes_a_deleted_topic() {
 
 #[test]
 fn a_partition_that_a_full_disk_kept_closed_is_served_once_there_is_space() {
-    on_small_disk(DurabilityMode::DirectDsync, 1, |cluster| {
+    on_small_disk(Shape::plain(DurabilityMode::DirectDsync), 1, |cluster| {
         wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "before").ok());
         cluster.stop_broker(1);
         fs::remove_file(cluster.data_dir(1).join(RESERVE)).unwrap();
@@ -111,12 +112,17 @@ fn a_partition_that_a_full_disk_kept_closed_is_served_once_there_is_space() {
 
 #[test]
 fn lowering_retention_frees_a_full_disk_also_after_a_kill() {
-    for (mode, setting, is_killed) in [
-        (DurabilityMode::PageCache, "retention.bytes=1000000", false),
-        (DurabilityMode::Fsync, "retention.ms=1", false),
-        (DurabilityMode::DirectDsync, "retention.bytes=1000000", true),
+    let journaled = |mode| Shape {
+        write_path: Some((default_route(mode), LogLayout::Journal)),
+        ..Shape::plain(mode)
+    };
+    for (shape, setting, is_killed) in [
+        (Shape::plain(DurabilityMode::PageCache), "retention.bytes=1000000", false),
+        (Shape::plain(DurabilityMode::Fsync), "retention.ms=1", false),
+        (Shape::plain(DurabilityMode::DirectDsync), "retention.bytes=1000000", true),
+        (journaled(DurabilityMode::DirectDsync), "retention.ms=1", true),
     ] {
-        on_small_disk(mode, 1, |cluster| {
+        on_small_disk(shape, 1, |cluster| {
             let append = |cluster: &Cluster| {
                 produce(cluster.address(1), "t", Acks::All, &"x".repeat(500_000))
             };
@@ -156,7 +162,7 @@ fn lowering_retention_frees_a_full_disk_also_after_a_kill() {
 
 #[test]
 fn a_leader_on_a_full_disk_hands_over_and_returns_once_there_is_space() {
-    on_small_disk(DurabilityMode::Fsync, 1, |cluster| {
+    on_small_disk(Shape::plain(DurabilityMode::Fsync), 1, |cluster| {
         let create = "topics --create --topic r --replica-assignment 1:2:3";
         command(cluster.address(1), &create.split(' ').collect::<Vec<_>>());
         wait_for("the leader", || committed_values(cluster.address(1), "r"));

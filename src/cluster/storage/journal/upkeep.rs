@@ -152,10 +152,11 @@ impl Upkeep {
         let (files, number) = (&self.store.files, self.next_file);
         let path = files.data(number);
         self.spares.retain(|spare| *spare != number);
+        // A damaged journal may lack a file that it has freed.
+        let mut spares = std::iter::from_fn(|| self.spares.pop()).map(|spare| files.data(spare));
         if !path.exists()
-            && let Some(spare) = self.spares.pop()
+            && let Some(spare) = spares.find(|spare| spare.exists())
         {
-            let spare = files.data(spare);
             let renamed = reserve::with_space(&path, space::is_full, || fs::rename(&spare, &path));
             renamed.map_err(StorageError::io("reuse the journal's file", &spare))?;
         }
