@@ -13,7 +13,8 @@ use crate::kafka::types::{DurabilityMode, GroupCommit, LogLayout, Preparation, W
 /// The size in bytes of each file of a journal, unless the disk is small.
 pub(crate) const JOURNAL_FILE_BYTES: u64 = 64 << 20;
 /// The bytes that a shard's journal may take in addition to 1.5 times its live batches: three files
-/// of slack, the one that takes appends, the next two, a spare one, and one that awaits a checkpoint.
+/// of slack, the one that takes appends, the next two, a spare one, and one that awaits a
+/// checkpoint.
 pub(crate) const JOURNAL_OVERHEAD_BYTES: u64 = 8 * JOURNAL_FILE_BYTES;
 
 /// A broker's log layout, segment preparation and journal settings.
@@ -91,7 +92,8 @@ impl StorageConfig {
         })
     }
 
-    /// Returns every key except those of an earlier release's journal, with its value as written in a file.
+    /// Returns every key except those of an earlier release's journal, with its value as written in
+    /// a file.
     pub(super) fn written(&self) -> Vec<(&'static str, Scalar)> {
         vec![
             ("layout", Cluster::log_layout().values.write(&self.layout)),

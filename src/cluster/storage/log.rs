@@ -60,7 +60,8 @@ pub struct PartitionLog {
     /// The log's state in the journal, which holds the batches of all partitions of an event loop;
     /// `None` under the segments layout.
     pub(super) journaled: Option<Box<Journaled>>,
-    /// Whether the log only takes a broker's batches from a journal. See [`PartitionLog::open_copy`].
+    /// Whether the log only takes a broker's batches from a journal. See
+    /// [`PartitionLog::open_copy`].
     pub(super) is_copy: bool,
     pub(super) topic_id: TopicId,
     pub(super) start_offset: Offset,

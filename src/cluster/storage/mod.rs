@@ -65,6 +65,7 @@ pub(crate) use disk::{activity, reserve, watch};
 pub use error::StorageError;
 pub(crate) use format::metadata_file::{METADATA_COPY_FILE, MetadataFile, OUTDATED_METADATA_FILE};
 pub(crate) use format::versions::check_versions;
+pub(crate) use journal::files::DIRECTORY as JOURNAL_DIRECTORY;
 pub(crate) use journal::journals::Journals;
 pub use journal::reading::FinishedRead;
 pub use log::{PartitionLog, active_segment_start, forget_oldest, memory_bytes};

@@ -145,8 +145,8 @@ impl Segment {
     }
 }
 
-/// Returns the time from which retention counts a batch's age. `written_ms` supplies it if the batch
-/// has no timestamp.
+/// Returns the time from which retention counts a batch's age. `written_ms` supplies it if the
+/// batch has no timestamp.
 #[inline]
 pub(super) fn retention_timestamp_ms(
     header: &BatchHeader,

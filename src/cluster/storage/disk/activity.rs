@@ -44,8 +44,8 @@ impl DiskActivity {
         ATTACHED.set(Some(self));
     }
 
-    /// Registers a log, a journal or an event loop as something that may wait for the disk, until the
-    /// result is dropped.
+    /// Registers a log, a journal or an event loop as something that may wait for the disk, until
+    /// the result is dropped.
     pub(crate) fn waiter(&self) -> Waiter {
         let waiter = self.next_waiter.fetch_add(1, Ordering::Relaxed);
         let slot = Arc::new(Slot { waiter, sequence: AtomicU64::new(NOT_WAITING) });

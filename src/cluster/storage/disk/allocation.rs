@@ -235,8 +235,8 @@ impl SegmentSpec {
     }
 }
 
-/// Durably allocates the first `bytes` of the journal's data file at `path`. If the disk cannot spare
-/// them, allocates only the range `margin`, if necessary from the file `disk-reserve`.
+/// Durably allocates the first `bytes` of the journal's data file at `path`. If the disk cannot
+/// spare them, allocates only the range `margin`, if necessary from the file `disk-reserve`.
 pub(in crate::cluster::storage) fn allocate_journal(
     file: &File,
     path: &Path,

@@ -68,8 +68,8 @@ impl DiskWatch {
         DiskWatch { lag_limit, waits: BTreeMap::new(), device: Progress::default() }
     }
 
-    /// Takes a reading, at least `pause` after the last, and returns why the disk is hung, if it is.
-    /// Only the pauses count, so that the disk is not blamed for the time that the process was
+    /// Takes a reading, at least `pause` after the last, and returns why the disk is hung, if it
+    /// is. Only the pauses count, so that the disk is not blamed for the time that the process was
     /// suspended. A hang is therefore found up to two pauses late, and never early.
     ///
     /// `of_device` is the kernel's count of the device's completed requests, if it can be read.

@@ -2,8 +2,8 @@
 //! I/O.
 //!
 //! A running journal and a recovery apply the same entries to the catalog, and a checkpoint is a
-//! copy of it. A data file is needed only while an extent refers to it, or while it has entries that
-//! no checkpoint covers.
+//! copy of it. A data file is needed only while an extent refers to it, or while it has entries
+//! that no checkpoint covers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;

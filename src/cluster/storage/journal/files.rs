@@ -25,7 +25,7 @@ use crate::cluster::storage::segment::{list_names, remove_if_there};
 use crate::cluster::storage::{StorageError, delete};
 
 /// The subdirectory of the data directory that holds the journals.
-pub(in crate::cluster::storage) const DIRECTORY: &str = "journal";
+pub(crate) const DIRECTORY: &str = "journal";
 const PREFIX: &str = "shard-";
 const CHECKPOINT_EXTENSIONS: [&str; 2] = ["journal", "copy"];
 const DATA_SUFFIX: &str = ".data";

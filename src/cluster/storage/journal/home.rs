@@ -2,7 +2,8 @@
 //! All calls block, and the event loop makes them only to open or close the log.
 //!
 //! The catalog says which batches of these files count. The files follow it late, and only as far
-//! as durable entries allow, so no state that a recovery can find needs a batch that they have lost.
+//! as durable entries allow, so no state that a recovery can find needs a batch that they have
+//! lost.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -22,7 +22,8 @@ pub(in crate::cluster::storage) struct Link {
 }
 
 impl Link {
-    /// Returns the link of the log in `directory`, or `None` if its batches are all in its segments.
+    /// Returns the link of the log in `directory`, or `None` if its batches are all in its
+    /// segments.
     pub(in crate::cluster::storage) fn load(
         directory: &Path,
     ) -> Result<Option<Link>, StorageError> {

@@ -2,8 +2,8 @@
 //! write and one sync.
 //!
 //! The journal is a chain of data files. An idle journal writes a group of entries at once, and the
-//! entries that arrive meanwhile form the next group. This file is the event loop's part, which only
-//! writes. Everything else happens on background threads.
+//! entries that arrive meanwhile form the next group. This file is the event loop's part, which
+//! only writes. Everything else happens on background threads.
 //!
 //! | part | modules |
 //! |---|---|

@@ -12,8 +12,8 @@ use crate::kafka::types::Offset;
 
 /// The number of files that a journal may keep in addition to 1.5 times its live bytes.
 const SLACK_FILES: u64 = 3;
-/// The most files' worth of batches that are copied between two requests for a new file. It is above
-/// one, so that copying outruns the appends.
+/// The most files' worth of batches that are copied between two requests for a new file. It is
+/// above one, so that copying outruns the appends.
 const COPIED_FILES_MAX: u64 = 2;
 /// A log that is copied takes up to a file's size divided by this from later files along. Each copy
 /// costs a sync, which a seldom written log would otherwise need for every file.

@@ -1,7 +1,7 @@
 //! Fills the page cache ahead of a busy journal's buffered writes to a new file.
 //!
-//! Such a write would first allocate and clear its pages, during which the device has nothing to do.
-//! Reading fallocated space does that work on another thread, and needs no I/O.
+//! Such a write would first allocate and clear its pages, during which the device has nothing to
+//! do. Reading fallocated space does that work on another thread, and needs no I/O.
 
 use std::fs::File;
 use std::ops::Range;

@@ -28,7 +28,8 @@ use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 
 /// The files of all shards' journals, one of each, take at most the disk's size divided by this, so
-/// that a small disk is not filled by the space that the journals keep in addition to their batches.
+/// that a small disk is not filled by the space that the journals keep in addition to their
+/// batches.
 const DISK_DIVISOR: u64 = 64;
 /// The size in bytes below which a small disk does not push a journal's files.
 const FILE_BYTES_MIN: u64 = 1 << 20;
@@ -43,7 +44,8 @@ pub(in crate::cluster::storage) struct Takeover<'a> {
     pub(in crate::cluster::storage) preparer: &'a Preparer,
     /// How this process assigns logs to journals; `None` if it uses no journal.
     pub(in crate::cluster::storage) sharding: Option<Sharding>,
-    /// The list that receives a warning for each damage found. The last stop then counts as unclean.
+    /// The list that receives a warning for each damage found. The last stop then counts as
+    /// unclean.
     pub(in crate::cluster::storage) damages: &'a mut Vec<String>,
 }
 
@@ -101,7 +103,8 @@ impl Takeover<'_> {
         (0..sharding.shards).map(begin).collect()
     }
 
-    /// Recovers the journal of `shard`, to which the logs `links` refer. Removes it if it has no log.
+    /// Recovers the journal of `shard`, to which the logs `links` refer. Removes it if it has no
+    /// log.
     fn recover(
         &mut self,
         shard: usize,

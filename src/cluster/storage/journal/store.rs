@@ -43,7 +43,8 @@ pub(in crate::cluster::storage) struct Store {
     pub(super) files: JournalFiles,
     pub(super) config: LogConfig,
     pub(super) preparer: Preparer,
-    /// A lock that reads share from their look-up to their end, so that no file is reused under one.
+    /// A lock that reads share from their look-up to their end, so that no file is reused under
+    /// one.
     readers: RwLock<()>,
     shared: Mutex<Shared>,
     inbox: Mutex<Inbox>,

@@ -54,8 +54,8 @@ pub(crate) struct StorageOptions<'a> {
 }
 
 impl StorageOptions<'_> {
-    /// Recovers the journals, and returns each shard's storage with a warning for each damage found.
-    /// The call blocks.
+    /// Recovers the journals, and returns each shard's storage with a warning for each damage
+    /// found. The call blocks.
     ///
     /// On a full disk the start is left incomplete. [`ShardStorage::open_log`] then tries again,
     /// and fails while the disk stays full.

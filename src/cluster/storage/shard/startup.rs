@@ -47,8 +47,8 @@ pub(super) struct Startup {
     /// The result for each shard; `None` until an attempt has succeeded.
     started: Option<Vec<Started>>,
     retry_at: Option<MonotonicTime>,
-    /// The logs that were deleted while a full disk delayed the start-up. Their entries in an earlier
-    /// release's ring are not replayed.
+    /// The logs that were deleted while a full disk delayed the start-up. Their entries in an
+    /// earlier release's ring are not replayed.
     deleted: BTreeSet<TopicPartition>,
     /// The warnings that were already returned, so that a later attempt does not repeat them.
     reported: BTreeSet<String>,

@@ -9,6 +9,7 @@ use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
 
 use crate::analysis::results::readers::{Drain, ReadersMeasured};
+use crate::cluster::storage::JOURNAL_DIRECTORY;
 use crate::config::workload::Load;
 use crate::harness::deployment::System;
 use crate::harness::machine::process::read_bytes;
@@ -157,12 +158,13 @@ impl<'a> Subscribers<'a> {
         found()
     }
 
-    /// Drops the topic's files from the page cache. Errors are ignored, since the result then shows
-    /// that the backlog was not read from disk.
+    /// Drops the topic's files and the journals from the page cache. Errors are ignored, since the
+    /// result then shows that the backlog was not read from disk.
     fn evict(&self) {
         let prefix = format!("{}-", self.shared.spec.topic);
         for (_, data_dir) in &self.brokers {
             let _ = write_back(data_dir);
+            let _ = drop_cached(&data_dir.join(JOURNAL_DIRECTORY));
             for entry in fs::read_dir(data_dir).into_iter().flatten().flatten() {
                 if entry.file_name().to_string_lossy().starts_with(&prefix) {
                     let _ = drop_cached(&entry.path());
