@@ -79,7 +79,7 @@ impl LogSync {
                 for share in logs.chunks(logs.len().div_ceil(THREADS_PER_FOLDER_MAX).max(1)) {
                     let share = share.to_vec();
                     let shared = Arc::clone(&sync.shared);
-                    let work = move || share.iter().for_each(|log| shared.sync_log(log));
+                    let work = move || shared.sync_logs(&share);
                     drive.workers.push(threads::start("write-back", work)?);
                 }
             }
@@ -123,11 +123,19 @@ fn node_name(folder: &Path) -> Option<String> {
 }
 
 impl Shared {
-    fn sync_log(&self, log: &Path) {
+    /// Starts the write-back of all files of `logs` before it waits for any. With small segments, the
+    /// disk's queue would otherwise be too short to reach its speed.
+    fn sync_logs(&self, logs: &[PathBuf]) {
+        for act in [Shared::start_file, Shared::sync_file] {
+            logs.iter().for_each(|log| self.visit(log, act));
+        }
+    }
+
+    fn visit(&self, log: &Path, act: fn(&Shared, &Path) -> io::Result<()>) {
         let synced = if log.is_dir() {
-            for_each_file(log, &mut |path| self.sync_file(path))
+            for_each_file(log, &mut |path| act(self, path))
         } else {
-            self.sync_file(log)
+            act(self, log)
         };
         if let Err(error) = synced
             && error.kind() != ErrorKind::NotFound
@@ -136,7 +144,22 @@ impl Shared {
         }
     }
 
+    fn start_file(&self, path: &Path) -> io::Result<()> {
+        if self.is_abandoned.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        match write_range_back(&File::open(path)?, 0, PIECES_AHEAD * PIECE_BYTES_MIN, false) {
+            Err(error) if error.kind() == ErrorKind::Unsupported => Ok(()),
+            started => started,
+        }
+    }
+
+    /// Syncs a file of records. The other files are small, and a lasting load would not wait for a
+    /// sync of each.
     fn sync_file(&self, path: &Path) -> io::Result<()> {
+        if !dirty::holds_records(path) {
+            return Ok(());
+        }
         let file = File::open(path)?;
         let length = file.metadata()?.len();
         let piece = (length / PIECES).max(PIECE_BYTES_MIN).next_multiple_of(PIECE_BYTES_MIN);
@@ -186,7 +209,7 @@ mod tests {
         assert_eq!(drives[0].nodes, ["broker-1", "broker-2"]);
         assert_eq!(dirty::of_segments(&folders), 0);
 
-        std::os::unix::fs::symlink("/dev/null", folders[0].join("unsyncable")).unwrap();
+        std::os::unix::fs::symlink("/dev/null", folders[0].join("unsyncable.log")).unwrap();
         assert!(synced(folders.to_vec()).error.is_some());
     }
 }

@@ -66,7 +66,12 @@ fn count(folders: &[PathBuf], is_wanted: fn(&Path) -> bool) -> (u64, u64) {
 /// Returns the bytes in the log segments below `folders` that cachestat(2) reports as not yet
 /// written back.
 pub(crate) fn of_segments(folders: &[PathBuf]) -> u64 {
-    count(folders, |path| path.extension().is_some_and(|ending| ending == "log")).1
+    count(folders, holds_records).1
+}
+
+/// Returns whether `path` is a segment, or a data file of a journal.
+pub(crate) fn holds_records(path: &Path) -> bool {
+    path.extension().is_some_and(|ending| ending == "log" || ending == "data")
 }
 
 /// Returns the folders' dirty bytes during a sync, as pairs of seconds and bytes, from the most
