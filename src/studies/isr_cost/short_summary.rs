@@ -187,13 +187,15 @@ fn tested(record: &Record) -> String {
         );
     }
     let LeftOut { paused_events, irregular_events, .. } = record.findings.left_out;
-    match paused_events + irregular_events {
-        0 => format!("{text}."),
-        _ => format!(
-            "{text}. Left out: {} hit by machine pauses, {irregular_events} with unexpected ISR \
-             changes.",
-            counted(paused_events, "event")
-        ),
+    let left_out = [
+        (paused_events > 0)
+            .then(|| format!("{} hit by machine pauses", counted(paused_events, "event"))),
+        (irregular_events > 0)
+            .then(|| format!("{} with unexpected ISR changes", counted(irregular_events, "event"))),
+    ];
+    match left_out.into_iter().flatten().reduce(|first, second| format!("{first}, {second}")) {
+        Some(counts) => format!("{text}. Left out: {counts}."),
+        None => format!("{text}."),
     }
 }
 

@@ -18,6 +18,7 @@ use crate::analysis::report::document;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::staircase::{Loaded, Stairs, TopLimits, Workloads};
 use crate::runtime::measure::warning::{Severity, Warning};
+use crate::studies::shared::cost::OVERRUN_MAX;
 use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::plan::REPLICAS;
 use crate::studies::shared::request::{Request, SurveyError, SurveyRun};
@@ -25,8 +26,6 @@ use crate::studies::shared::start::Start;
 use crate::studies::shared::summary::number;
 use crate::studies::shared::workloads::mode_named;
 
-/// The multiple of the budget at which a round other than the first is abandoned.
-const OVERRUN_MAX: f64 = 1.1;
 /// The fraction of the remaining bytes that any maximum in a synced mode may write.
 const SPARE_FRACTION: f64 = 0.02;
 

@@ -28,17 +28,13 @@ use crate::studies::isr_cost::long_outage::stored::LongOutage;
 use crate::studies::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
 use crate::studies::isr_cost::stored::{IsrCost, Record, VERSION};
 use crate::studies::isr_cost::{cautions, short_findings};
-use crate::studies::shared::cost::Cost;
+use crate::studies::shared::cost::{Cost, OVERRUN_MAX};
 use crate::studies::shared::disks::{self, LocalDisks};
 use crate::studies::shared::machine::{Machine, Result};
 use crate::studies::shared::preview;
 use crate::studies::shared::probes::{ALL_REPLICAS, Probes};
 use crate::studies::shared::real::RealMachine;
 use crate::studies::shared::request::{Request, SurveyError, progress, write_cap};
-
-/// The multiple of its time up to which a measurement may run on before it is cut short. The value is
-/// a convention.
-const OVERRUN_MAX: f64 = 1.1;
 
 /// One of the two measurements of `isr-cost`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

@@ -22,6 +22,9 @@ use crate::studies::shared::plan::REPLICAS;
 /// a virtual disk.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
+/// The multiple of its time up to which a measurement may run on before it is cut short. The value is
+/// a convention.
+pub(crate) const OVERRUN_MAX: f64 = 1.1;
 
 /// An amount of time and of bytes written, such as the cost of one repeat or of all repeats so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
