@@ -154,14 +154,14 @@ impl Shared {
         }
     }
 
-    /// Syncs a file of records. The other files are small, and a lasting load would not wait for a
-    /// sync of each.
+    /// Syncs a file, unless it is small and holds no records. A lasting load would not wait for a sync
+    /// of each such file.
     fn sync_file(&self, path: &Path) -> io::Result<()> {
-        if !dirty::holds_records(path) {
-            return Ok(());
-        }
         let file = File::open(path)?;
         let length = file.metadata()?.len();
+        if length <= PIECE_BYTES_MIN && !dirty::holds_records(path) {
+            return Ok(());
+        }
         let piece = (length / PIECES).max(PIECE_BYTES_MIN).next_multiple_of(PIECE_BYTES_MIN);
         for index in 0..=length / piece {
             if self.is_abandoned.load(Ordering::Relaxed) {
