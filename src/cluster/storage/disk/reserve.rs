@@ -6,6 +6,8 @@
 //! the disk full, the reserve shrinks to make room. The broker then rejects records until the
 //! reserve is complete again, because a failed append would end the broker before retention has
 //! freed anything.
+//!
+//! A journal also needs space first, to copy the last live batches out of a file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -84,17 +86,34 @@ pub(crate) fn with_space<T, E>(
 ) -> Result<T, E> {
     let mut result = write();
     if result.as_ref().is_err_and(is_full)
-        && let Some(reserve) = RESERVE.get().filter(|reserve| path.starts_with(&reserve.directory))
+        && let Some(reserve) = reserve_of(path)
     {
         let _resizing = reserve.resizing.lock().unwrap_or_else(PoisonError::into_inner);
         // Retry before shrinking the reserve, since another thread may have made room while this
         // one waited for the lock.
         result = write();
-        while result.as_ref().is_err_and(is_full) && reserve.shrink().is_ok() {
+        while result.as_ref().is_err_and(is_full) && reserve.shrink(STEP_BYTES).is_ok() {
             result = write();
         }
     }
     result
+}
+
+/// Returns whether the file `disk-reserve` could free `bytes` for files at or below `path`.
+pub(in crate::cluster::storage) fn holds(path: &Path, bytes: u64) -> bool {
+    let file = reserve_of(path).and_then(|reserve| fs::metadata(reserve.directory.join(FILE)).ok());
+    file.is_some_and(|file| file.len() >= bytes)
+}
+
+/// Shrinks the file `disk-reserve` by `bytes` if it [`holds`] them, and returns whether it did.
+pub(in crate::cluster::storage) fn release(path: &Path, bytes: u64) -> bool {
+    let Some(reserve) = reserve_of(path) else { return false };
+    let _resizing = reserve.resizing.lock().unwrap_or_else(PoisonError::into_inner);
+    holds(path, bytes) && reserve.shrink(bytes).is_ok()
+}
+
+fn reserve_of(path: &Path) -> Option<&'static Reserve> {
+    RESERVE.get().filter(|reserve| path.starts_with(&reserve.directory))
 }
 
 /// Opens the reserve's file. It is not kept open, so that an operator who deletes it gets its space
@@ -104,12 +123,12 @@ fn open_file(directory: &Path) -> io::Result<File> {
 }
 
 impl Reserve {
-    fn shrink(&self) -> io::Result<()> {
+    fn shrink(&self, bytes: u64) -> io::Result<()> {
         self.is_short.store(true, Ordering::Relaxed);
         let file = open_file(&self.directory)?;
         match file.metadata()?.len() {
             0 => return Err(space::no_space()),
-            length => file.set_len(length.saturating_sub(STEP_BYTES))?,
+            length => file.set_len(length.saturating_sub(bytes))?,
         }
         // A journaling file system reuses blocks only once their release is committed.
         file.sync_all()

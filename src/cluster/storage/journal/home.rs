@@ -45,6 +45,8 @@ pub(in crate::cluster::storage) struct Home {
 struct SegmentFiles {
     /// The log of the segment files; `None` until they are needed, and after an error.
     log: Option<PartitionLog>,
+    /// Whether the last work on the files failed, so that they may hold batches without a `log`.
+    has_failed: bool,
     /// Whether the log is closed or deleted, so that its directory must not be touched.
     is_released: bool,
 }
@@ -163,13 +165,14 @@ impl Home {
         let mut files = lock(&self.files);
         let state = store.lock().catalog.logs.get(&self.id).map(LogState::without_extents);
         let Some(state) = state.filter(|_| !files.is_released) else { return Ok(None) };
+        files.has_failed = true;
         store.secure_entries()?;
         let mut log = match files.log.take() {
             Some(log) => log,
             None => self.recover(store)?.0,
         };
         let done = work(&mut log, state)?;
-        files.log = Some(log);
+        (files.log, files.has_failed) = (Some(log), false);
         Ok(Some(done))
     }
 
@@ -185,7 +188,16 @@ impl Home {
 
     /// Removes the stale batches from the segment files, as far as that frees space.
     pub(super) fn trim(&self, store: &Store) -> Result<(), StorageError> {
-        if lock(&self.files).log.as_ref().is_none_or(|log| log.stored_bytes() == 0) {
+        let mut shared = store.lock();
+        let state = shared.catalog.logs.get_mut(&self.id);
+        let is_untrimmed = state.is_some_and(|state| std::mem::take(&mut state.is_untrimmed));
+        drop(shared);
+        let files = lock(&self.files);
+        let has_batches = files.log.as_ref().is_some_and(|log| log.stored_bytes() > 0);
+        // A failed copy leaves stale batches, and a failed trim must be repeated.
+        let is_due = files.has_failed || (is_untrimmed && has_batches);
+        drop(files);
+        if !is_due {
             return Ok(());
         }
         let trim = |log: &mut PartitionLog, state: LogState| {
@@ -292,7 +304,7 @@ impl Home {
 
     /// Waits for any work on the directory, and prevents all further work.
     pub(in crate::cluster::storage) fn release(&self) {
-        *lock(&self.files) = SegmentFiles { log: None, is_released: true };
+        *lock(&self.files) = SegmentFiles { is_released: true, ..SegmentFiles::default() };
     }
 
     /// Closes the segment files cleanly, and describes the directory's files.

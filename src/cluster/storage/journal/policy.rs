@@ -18,6 +18,8 @@ const COPIED_FILES_MAX: u64 = 2;
 /// A log that is copied takes up to a file's size divided by this from later files along. Each copy
 /// costs a sync, which a seldom written log would otherwise need for every file.
 const EXTRA_DIVISOR: u64 = 256;
+/// The bytes that a copy may need for a log's index, checkpoint files and partly filled blocks.
+const LOG_OVERHEAD_BYTES: u64 = 32 << 10;
 
 /// The use of a journal's full files, which are all but the one that takes appends.
 #[derive(Debug)]
@@ -36,7 +38,21 @@ pub(super) struct Usage {
 pub(super) struct Copies {
     /// The logs, each with the offset up to which it is copied.
     pub(super) logs: Vec<(LogId, Offset)>,
-    pub(super) bytes: u64,
+    bytes: u64,
+}
+
+impl Copies {
+    /// Returns the free space that the round requires.
+    pub(super) fn needed_bytes(&self, file_bytes: u64) -> u64 {
+        copy_space(self.bytes, self.logs.len(), file_bytes)
+    }
+}
+
+/// Returns the free space that a copy of `bytes` to the segments of `logs` logs requires. It leaves
+/// as much again for appends and the next checkpoint, up to a data file's size `file_bytes`.
+pub(super) fn copy_space(bytes: u64, logs: usize, file_bytes: u64) -> u64 {
+    let taken = bytes + logs as u64 * LOG_OVERHEAD_BYTES;
+    taken + taken.min(file_bytes)
 }
 
 impl Usage {
@@ -65,14 +81,26 @@ impl Usage {
         self.held_bytes > self.allowed_bytes()
     }
 
+    /// Returns whether `dead_bytes` of files that await a checkpoint exceed the allowed space by
+    /// more than one file.
+    pub(super) fn is_excessive_with(&self, dead_bytes: u64) -> bool {
+        self.held_bytes + dead_bytes > self.allowed_bytes() + self.file_bytes
+    }
+
     /// Returns how many free files may be kept for reuse.
     pub(super) fn spares_max(&self) -> usize {
         1 + (self.allowed_bytes().saturating_sub(self.held_bytes) / self.file_bytes) as usize
     }
 
     /// Returns the next copies towards freeing a file that is at least a third dead: the one that
-    /// needs the fewest bytes copied. Only the logs that `is_open` accepts can be copied.
-    pub(super) fn copies(&self, catalog: &Catalog, is_open: impl Fn(LogId) -> bool) -> Copies {
+    /// needs the fewest bytes copied. Only the logs that `is_open` accepts can be copied. With
+    /// `takes_extra`, they take a few batches from later files along.
+    pub(super) fn copies(
+        &self,
+        catalog: &Catalog,
+        is_open: impl Fn(LogId) -> bool,
+        takes_extra: bool,
+    ) -> Copies {
         let sparse = self.live.iter().filter(|(_, live)| **live * 3 <= self.file_bytes * 2);
         let mut costs: BTreeMap<u64, u64> = sparse.map(|(number, _)| (*number, 0)).collect();
         for (id, log) in &catalog.logs {
@@ -88,9 +116,10 @@ impl Usage {
         }
         let mut copies = Copies::default();
         let Some((&victim, _)) = costs.iter().min_by_key(|(_, cost)| **cost) else { return copies };
+        let end_file = if takes_extra { catalog.end.file } else { victim + 1 };
         for (id, log) in &catalog.logs {
             if log.extents.binary_search_by_key(&victim, |extent| extent.file).is_ok() {
-                let until = self.copy_end(log, victim, catalog.end.file, &mut copies.bytes);
+                let until = self.copy_end(log, victim, end_file, &mut copies.bytes);
                 copies.logs.extend(until.map(|until| (*id, until)));
             }
         }
@@ -98,10 +127,10 @@ impl Usage {
     }
 
     /// Returns the offset up to which this round copies `log` in order to free the file `victim`,
-    /// and adds the bytes to `total`.
-    fn copy_end(&self, log: &LogState, victim: u64, open: u64, total: &mut u64) -> Option<Offset> {
+    /// and adds the bytes to `total`. Only the files below the number `end` are copied from.
+    fn copy_end(&self, log: &LogState, victim: u64, end: u64, total: &mut u64) -> Option<Offset> {
         let (mut until, mut extra_bytes) = (None, 0);
-        for extent in log.extents.iter().take_while(|extent| extent.file < open) {
+        for extent in log.extents.iter().take_while(|extent| extent.file < end) {
             let bytes = log.live_bytes(extent);
             extra_bytes += if extent.file > victim { bytes } else { 0 };
             if *total >= COPIED_FILES_MAX * self.file_bytes

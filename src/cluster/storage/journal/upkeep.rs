@@ -25,7 +25,8 @@ use crate::cluster::storage::segment::remove_if_there;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
 /// A busy journal stores a checkpoint once that covers or frees this many times its own size. With
-/// its two copies, checkpoints then add at most 3 % to the bytes written.
+/// its two copies, checkpoints then add at most 3 % to the bytes written. It does so sooner if the
+/// dead files would take the journal beyond its limit on space.
 const BUSY_CHECKPOINT_FACTOR: u64 = 64;
 /// The same factor for an idle journal, whose checkpoint delays no append and shortens a recovery.
 const IDLE_CHECKPOINT_FACTOR: u64 = 4;
@@ -96,10 +97,7 @@ impl Executor for Upkeep {
                 prepared => Ok(Done::NextFile(prepared)),
             },
             Task::Secure => self.store.secure_entries().map(|()| Done::Secured),
-            Task::Tidy { is_idle } => match self.tidy(is_idle) {
-                Err(error) if error.is_disk_full() => Ok(Done::Tidied(Rest::Postponed)),
-                tidied => tidied.map(Done::Tidied),
-            },
+            Task::Tidy { is_idle } => self.tidy(is_idle).map(Done::Tidied),
         }
     }
 }
@@ -169,52 +167,76 @@ impl Upkeep {
         Ok(ready)
     }
 
+    /// Does one round of tidying. A step that finds the disk full does not end the round, because
+    /// the later steps may free space.
     fn tidy(&mut self, is_idle: bool) -> Result<Rest, StorageError> {
-        let store = Arc::clone(&self.store);
-        let has_space = |bytes| space::admits_log(store.files.directory(), bytes);
-        let is_tight = reserve::is_short() || !has_space(2 * self.file_bytes);
-        let mut usage = self.usage();
-        let mut copied = Vec::new();
-        if is_tight || usage.is_excessive() {
-            let shared = store.lock();
-            let is_open = |id| shared.homes.get(&id).is_some_and(|home| !home.is_doomed());
-            let copies = usage.copies(&shared.catalog, is_open);
-            let home = |(id, until): &(_, _)| Some((Arc::clone(shared.homes.get(id)?), *until));
-            copied.extend(copies.logs.iter().filter_map(home));
-            drop(shared);
-            // Filling the disk even briefly would fail the appends, which ends the broker.
-            if !has_space(copies.bytes + self.file_bytes) {
-                copied.clear();
-            }
+        let is_tight = reserve::is_short() || !self.has_space(2 * self.file_bytes);
+        if is_tight {
+            self.remove_spares(0, true)?;
         }
+        let (mut usage, mut is_full, mut has_copied) = (self.usage(), false, false);
         let live_bytes = usage.live_bytes();
-        if !copied.is_empty() {
-            copied.iter().try_for_each(|(home, until)| home.copy(&store, *until))?;
+        if is_tight || usage.is_excessive() {
+            has_copied = unless_full(self.copy(&usage), &mut is_full)? == Some(true);
             usage = self.usage();
         }
-        if self.is_checkpoint_due(&usage, is_idle, is_tight || !copied.is_empty()) {
-            self.checkpoint()?;
+        if self.is_checkpoint_due(&usage, is_idle, is_tight || is_full || has_copied) {
+            unless_full(self.checkpoint(), &mut is_full)?;
         }
-        self.remove_spares(if is_tight { 0 } else { usage.spares_max() }, is_tight)?;
-        self.trim_segments()?;
-        Ok(if usage.live_bytes() < live_bytes { Rest::MoreCopies } else { Rest::Nothing })
+        let is_urgent = is_tight || is_full;
+        let kept = if is_urgent { 0 } else { usage.spares_max() };
+        unless_full(self.remove_spares(kept, is_urgent), &mut is_full)?;
+        let homes: Vec<_> = self.store.lock().homes.values().cloned().collect();
+        for home in homes {
+            unless_full(home.trim(&self.store), &mut is_full)?;
+        }
+        Ok(match (is_full, has_copied && usage.live_bytes() < live_bytes) {
+            (true, _) => Rest::Postponed,
+            (false, true) => Rest::MoreCopies,
+            (false, false) => Rest::Nothing,
+        })
+    }
+
+    fn has_space(&self, bytes: u64) -> bool {
+        space::admits_log(self.store.files.directory(), bytes)
+    }
+
+    /// Copies the next batches towards freeing a file, and returns whether there were any.
+    fn copy(&self, usage: &Usage) -> Result<bool, StorageError> {
+        let store = &*self.store;
+        let plan = |takes_extra: bool| {
+            let shared = store.lock();
+            let is_open = |id| shared.homes.get(&id).is_some_and(|home| !home.is_doomed());
+            let copies = usage.copies(&shared.catalog, is_open, takes_extra);
+            let home = |(id, until): &(_, _)| Some((Arc::clone(shared.homes.get(id)?), *until));
+            let homes: Vec<_> = copies.logs.iter().filter_map(home).collect();
+            (homes, copies.needed_bytes(self.file_bytes))
+        };
+        let (mut homes, mut needed) = plan(true);
+        if homes.is_empty() {
+            return Ok(false);
+        }
+        let directory = store.files.directory();
+        if !self.has_space(needed) {
+            (homes, needed) = plan(false);
+            // Filling the disk even briefly could fail an append, which ends the broker. That risk
+            // is taken only for a copy that the file `disk-reserve` can make room for.
+            if !self.has_space(needed) && !reserve::holds(directory, needed) {
+                return Err(StorageError::io("free the journal", directory)(space::no_space()));
+            }
+        }
+        let copy_all = || homes.iter().try_for_each(|(home, until)| home.copy(store, *until));
+        let mut copied = copy_all();
+        if copied.as_ref().is_err_and(StorageError::is_disk_full)
+            && reserve::release(directory, needed)
+        {
+            copied = copy_all();
+        }
+        copied.map(|()| true)
     }
 
     fn usage(&self) -> Usage {
         Usage::of(&self.store.lock().catalog, self.file_bytes)
-    }
-
-    fn trim_segments(&self) -> Result<(), StorageError> {
-        let homes: Vec<_> = self.store.lock().homes.values().cloned().collect();
-        let swap = |id, is_untrimmed| {
-            let mut shared = self.store.lock();
-            let log = shared.catalog.logs.get_mut(&id);
-            log.is_some_and(|log| std::mem::replace(&mut log.is_untrimmed, is_untrimmed))
-        };
-        for home in homes.iter().filter(|home| swap(home.id, false)) {
-            home.trim(&self.store).inspect_err(|_| _ = swap(home.id, true))?;
-        }
-        Ok(())
     }
 
     fn is_checkpoint_due(&self, usage: &Usage, is_idle: bool, needs_space: bool) -> bool {
@@ -227,8 +249,9 @@ impl Upkeep {
                 || gain >= least.max(IDLE_CHECKPOINT_FACTOR * self.checkpoint_bytes);
         }
         let is_worthwhile = gain >= BUSY_CHECKPOINT_FACTOR * self.checkpoint_bytes;
+        let is_urgent = needs_space || usage.is_excessive_with(freed_bytes);
         let has_full_file = shared.catalog.unchecked_files().len() > 1;
-        (freed_bytes > 0 && (needs_space || is_worthwhile)) || (has_full_file && is_worthwhile)
+        (freed_bytes > 0 && (is_urgent || is_worthwhile)) || (has_full_file && is_worthwhile)
     }
 
     /// Indexes the full files, stores a checkpoint, and frees the files that it no longer needs.
@@ -329,5 +352,19 @@ impl Upkeep {
         shared.catalog.is_closed = true;
         drop(shared);
         self.checkpoint()
+    }
+}
+
+/// Returns the value of a `step`, or sets `is_full` and returns `None` if it found the disk full.
+fn unless_full<T>(
+    step: Result<T, StorageError>,
+    is_full: &mut bool,
+) -> Result<Option<T>, StorageError> {
+    match step {
+        Err(error) if error.is_disk_full() => {
+            *is_full = true;
+            Ok(None)
+        }
+        step => step.map(Some),
     }
 }

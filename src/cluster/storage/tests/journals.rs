@@ -302,6 +302,22 @@ fn a_full_disk_still_starts_and_lets_retention_free_the_journal() {
 }
 
 #[test]
+fn a_journal_that_a_full_disk_keeps_from_copying_tries_again_until_there_is_space() {
+    with_disk(|disk| {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let mut rig = Rig::start(root.path(), &settings);
+        let kept = churn(&mut rig, 8, true);
+        disk.is_full.set(true);
+        rig.idle();
+        assert_eq!(list_segments(&rig.directory(1)).unwrap(), []);
+        assert!(rig.storage.deadline().is_some(), "no write is needed for the next attempt");
+        disk.is_full.set(false);
+        rig.idle();
+        assert!(rig.storage.deadline().is_none() && rig.read(1).unwrap() == kept);
+    });
+}
+
+#[test]
 fn a_full_disk_is_an_error_only_once_a_write_needs_the_next_file() {
     with_disk(|disk| {
         let (root, settings) = fsync(LogLayout::Journal);
