@@ -310,7 +310,11 @@ impl LogManager {
         io: &mut dyn Io,
     ) -> Result<(), StorageError> {
         self.stored.retire_if_superseded(id)?;
-        self.storage.delete_log(&mut log.log, io);
+        if self.stored.is_postponed(id) {
+            ShardStorage::abandon_log(&mut log.log, io);
+        } else {
+            self.storage.delete_log(&mut log.log, io);
+        }
         Ok(())
     }
 
@@ -330,6 +334,9 @@ impl LogManager {
             return self.set_stored_log_aside(id);
         }
         self.stored.retire_if_superseded(id)?;
+        if self.stored.is_postponed(id) {
+            return Ok(());
+        }
         self.storage.forget_log(id);
         self.stored.delete(id)
     }

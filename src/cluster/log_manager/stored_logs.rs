@@ -184,7 +184,11 @@ impl StoredLogs {
                     directory.display()
                 ));
             } else {
-                self.retire(id, &directory).map_err(failed("set aside", &directory))?;
+                match self.retire(id, &directory) {
+                    // The log's shard moves a marked log once there is space.
+                    Err(error) if storage::is_full(&error) => superseded::mark(&directory)?,
+                    retired => retired.map_err(failed("set aside", &directory))?,
+                }
             }
         }
         for offset in addition_marks(&self.data_dir) {
@@ -196,11 +200,23 @@ impl StoredLogs {
     }
 
     /// Moves the log of `id` to `stray/` for good if it is marked as superseded (written before the
-    /// cluster's metadata was rebuilt). The log may be open, but must not be written any more.
+    /// cluster's metadata was rebuilt). The log may be open, but must not be written any more. On
+    /// a full disk the move is postponed, and the caller must not delete the log.
     pub(super) fn retire_if_superseded(&mut self, id: TopicPartition) -> Result<(), StorageError> {
-        let Some(directory) = self.superseded.take(id) else { return Ok(()) };
-        self.directories.remove(&id);
-        self.retire(id, &directory).map_err(not_set_aside(&directory))
+        let Some(directory) = self.superseded.directory(id) else { return Ok(()) };
+        match self.retire(id, &directory) {
+            Err(error) if storage::is_full(&error) => {
+                self.directories.insert(id, directory);
+                self.postpone(id);
+                Ok(())
+            }
+            retired => {
+                self.superseded.take(id);
+                self.directories.remove(&id);
+                self.postponed.remove(&directory);
+                retired.map_err(not_set_aside(&directory))
+            }
+        }
     }
 
     fn retire(&self, id: TopicPartition, directory: &Path) -> io::Result<()> {

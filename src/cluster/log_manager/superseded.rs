@@ -28,6 +28,10 @@ impl SupersededLogs {
         self.0.contains_key(&id)
     }
 
+    pub(super) fn directory(&self, id: TopicPartition) -> Option<PathBuf> {
+        self.0.get(&id).cloned()
+    }
+
     /// Removes the log of `id` from this set, and returns its directory if it was in it. The marker
     /// file stays.
     pub(super) fn take(&mut self, id: TopicPartition) -> Option<PathBuf> {

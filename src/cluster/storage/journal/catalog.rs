@@ -197,6 +197,11 @@ impl LogState {
         extent.bytes - bytes_below(extent.bytes, extent.offsets.clone(), self.start)
     }
 
+    /// Returns the bytes of the log's live batches in the journal.
+    pub(super) fn journal_bytes(&self) -> u64 {
+        self.extents.iter().map(|extent| self.live_bytes(extent)).sum()
+    }
+
     pub(super) fn is_copyable(&self) -> bool {
         self.corrupt_at.is_none_or(|offset| offset < self.start)
     }

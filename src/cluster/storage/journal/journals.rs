@@ -4,11 +4,14 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use super::NewJournal;
+use super::catalog::LogState;
 use super::home::Home;
 use super::link::Link;
+use super::policy::copy_space;
 use super::store::Store;
 use crate::cluster::storage::disk::space;
 use crate::cluster::storage::{StorageError, delete, topic_of};
+use crate::config::storage::JOURNAL_FILE_BYTES;
 
 /// A handle to the journals of all shards, which are known once the start-up is complete.
 #[derive(Clone, Debug, Default)]
@@ -25,6 +28,7 @@ impl Journals {
 
     /// Copies the batches that a journal has of the log in `directory` into its segments, so that
     /// the directory holds the whole log. The log must not be written any more. The call blocks.
+    /// If the copy would not fit, it fails as on a full disk and changes nothing.
     pub(crate) fn detach(&self, directory: &Path) -> Result<(), StorageError> {
         let Some(link) = Link::load(directory)? else { return Ok(()) };
         if self.0.get().is_none() {
@@ -33,7 +37,14 @@ impl Journals {
         let Some((store, topic_id)) = self.store_of(link).zip(topic_of(directory)) else {
             return Link::remove(directory);
         };
-        let open = store.lock().homes.get(&link.log).cloned();
+        let shared = store.lock();
+        let open = shared.homes.get(&link.log).cloned();
+        let bytes = shared.catalog.logs.get(&link.log).map_or(0, LogState::journal_bytes);
+        drop(shared);
+        // Filling the disk even briefly could fail an append, which ends the broker.
+        if bytes > 0 && !space::admits_log(directory, copy_space(bytes, 1, JOURNAL_FILE_BYTES)) {
+            return Err(StorageError::io("copy the records", directory)(space::no_space()));
+        }
         open.unwrap_or_else(|| Home::new(link.log, directory, topic_id)).detach(store).map(drop)
     }
 

@@ -358,13 +358,19 @@ impl ShardStorage {
         }
     }
 
-    /// Deletes `log` in the background. From now on it only accepts the completions of its writes,
-    /// and a new log may be opened in its directory at once.
-    pub(crate) fn delete_log(&mut self, log: &mut PartitionLog, io: &mut dyn Io) {
+    /// Stops writing `log`, and leaves its directory and its batches in the journal as they are. From
+    /// now on it only accepts the completions of its writes.
+    pub(crate) fn abandon_log(log: &mut PartitionLog, io: &mut dyn Io) {
         log.segments.close(io);
         log.segments.background.forget_held();
         log.is_deleted = true;
         log.writes.waiter.end();
+    }
+
+    /// Deletes `log` in the background. From now on it only accepts the completions of its writes,
+    /// and a new log may be opened in its directory at once.
+    pub(crate) fn delete_log(&mut self, log: &mut PartitionLog, io: &mut dyn Io) {
+        ShardStorage::abandon_log(log, io);
         if !log.has_files() {
             return;
         }

@@ -318,6 +318,21 @@ fn a_journal_that_a_full_disk_keeps_from_copying_tries_again_until_there_is_spac
 }
 
 #[test]
+fn a_log_stays_in_the_journal_while_its_copy_would_not_fit() {
+    with_disk(|disk| {
+        let (root, settings) = fsync(LogLayout::Journal);
+        let mut rig = Rig::start(root.path(), &settings);
+        let (written, log) = (fill(&mut rig, 1), rig.directory(0));
+        disk.is_full.set(true);
+        assert!(rig.storage.journals.detach(&log).unwrap_err().is_disk_full());
+        assert_eq!(list_names(&log).unwrap(), ["journal-link", "partition.metadata"]);
+        disk.is_full.set(false);
+        rig.storage.journals.detach(&log).unwrap();
+        assert!(!log.join("journal-link").exists() && stored(&log) == written);
+    });
+}
+
+#[test]
 fn a_full_disk_is_an_error_only_once_a_write_needs_the_next_file() {
     with_disk(|disk| {
         let (root, settings) = fsync(LogLayout::Journal);
