@@ -86,14 +86,17 @@ impl Home {
         self.is_doomed.load(Ordering::Relaxed)
     }
 
-    /// Opens the log in the existing `directory`, which links to `store` or to no journal.
+    /// Opens the log in the existing `directory`. Unless it links to `store`, it has only the
+    /// batches in its segment files.
     pub(in crate::cluster::storage) fn open(
         store: &Store,
         directory: &Path,
         topic_id: TopicId,
     ) -> Result<Found, StorageError> {
         checkpoint::claim(directory, topic_id)?;
-        let known = Link::load(directory)?.and_then(|link| {
+        // Another journal's link names a log id that belongs to another log here.
+        let own = Link::load(directory)?.filter(|link| *link == store.link(link.log));
+        let known = own.and_then(|link| {
             Some((link.log, store.lock().catalog.logs.get(&link.log)?.without_extents()))
         });
         let found = match known {

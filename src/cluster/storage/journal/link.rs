@@ -4,6 +4,7 @@
 //! The link is durable before the log's first entry is written, and a start drops the entries of
 //! every log without a link. A log is therefore deleted by removing its directory alone.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::format::LogId;
@@ -38,13 +39,24 @@ impl Link {
         }))
     }
 
-    /// Returns the directories in `data_directory` that have a link, each with that link.
+    /// Returns the directories in `data_directory` that have a link, each with that link. Fails if
+    /// two have the same link, because deleting or moving either would take the other's batches.
     pub(super) fn list(data_directory: &Path) -> Result<Vec<(PathBuf, Link)>, StorageError> {
         let mut links = Vec::new();
         for name in list_names(data_directory)? {
             let directory = data_directory.join(&name);
             if name.ends_with(|last: char| last.is_ascii_digit()) && directory.is_dir() {
                 links.extend(Link::load(&directory)?.map(|link| (directory, link)));
+            }
+        }
+        let mut owners = BTreeMap::new();
+        for (directory, link) in &links {
+            if let Some(first) = owners.insert((link.shard, link.journal, link.log), directory) {
+                return Err(StorageError::Config(format!(
+                    "{} and {} have the same {FILE}; move the copy out of the data directory",
+                    first.display(),
+                    directory.display()
+                )));
             }
         }
         Ok(links)

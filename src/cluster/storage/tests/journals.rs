@@ -276,6 +276,22 @@ fn two_corrupt_checkpoints_stop_the_start_and_destroy_nothing() {
 }
 
 #[test]
+fn a_copied_link_gets_no_batches_of_another_log() {
+    let [(root, settings), (other, _)] = [LogLayout::Journal; 2].map(fsync);
+    fill(&mut Rig::start(other.path(), &settings), 1);
+    let mut rig = Rig::start(root.path(), &settings);
+    let (written, copy) = (fill(&mut rig, 1), rig.directory(2));
+    fs::rename(other.path().join("topic-0"), &copy).unwrap();
+    assert_eq!(rig.open(2, TopicId([1; 16])).log.log_end_offset(), Offset(0));
+    fs::copy(rig.directory(0).join("journal-link"), copy.join("journal-link")).unwrap();
+    drop(rig);
+    let error = Rig::try_start(root.path(), &settings, 0).map(drop).unwrap_err().to_string();
+    assert!(error.contains("topic-2 have the same journal-link"), "{error}");
+    fs::remove_dir_all(copy).unwrap();
+    assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
+}
+
+#[test]
 fn a_log_ends_where_its_segments_have_lost_a_copied_batch() {
     let (root, settings) = fsync(LogLayout::Journal);
     let mut rig = Rig::start(root.path(), &settings);
