@@ -137,11 +137,7 @@ impl Takeover<'_> {
         let doubtful = doubtful_files(&files, &catalog)?;
         replay(&files, &mut catalog)?;
         if !catalog.is_closed && was_next_durable(&files, &catalog)? {
-            self.report(format!(
-                "{}: group {} was durable and is corrupt; later records are not replayed",
-                files.data(catalog.end.file).display(),
-                catalog.end.sequence
-            ))?;
+            self.keep_unreplayed(&files, &mut catalog)?;
         }
         let mut directories = Directories::new();
         for (directory, link) in own {
@@ -155,6 +151,27 @@ impl Takeover<'_> {
         catalog.logs.retain(|id, _| directories.contains_key(id));
         self.drop_corrupt(&files, &mut catalog, &directories, &doubtful)?;
         Ok(Some((self.upkeep(shard, files, catalog, valid_copy)?, directories)))
+    }
+
+    /// Reports the corrupt group at the catalog's end, and keeps the groups after it from being
+    /// overwritten.
+    fn keep_unreplayed(
+        &mut self,
+        files: &JournalFiles,
+        catalog: &mut Catalog,
+    ) -> Result<(), StorageError> {
+        let (end, path) = (catalog.end, files.data(catalog.end.file));
+        self.report(format!(
+            "{}: group {} was durable and is corrupt; later records are not replayed; the files \
+             are kept in {}",
+            path.display(),
+            end.sequence,
+            files.set_aside(catalog.id)?.display()
+        ))?;
+        // The journal continues in this file, which it now shares with a hard link.
+        let length = fs::metadata(&path).map_or(0, |metadata| metadata.len());
+        catalog.advance(Mark { position: end.position.max(length), ..end });
+        Ok(())
     }
 
     /// Ends each log before its first batch in the `doubtful` files that is not intact.

@@ -263,6 +263,23 @@ fn damage_after_a_clean_stop_is_reported_and_makes_the_stop_unclean() {
 }
 
 #[test]
+fn the_groups_after_a_corrupt_one_are_set_aside_and_not_overwritten() {
+    let (root, settings) = fsync(LogLayout::Journal);
+    let written = fill(&mut Rig::start(root.path(), &settings), 3);
+    let first = data_files(root.path()).remove(0);
+    flip(&first, 5000);
+    let damaged = fs::read(&first).unwrap();
+    let mut rig = Rig::start(root.path(), &settings);
+    let (_, aside) = rig.damages[0].split_once("are kept in ").unwrap();
+    let kept = Path::new(aside).join(first.file_name().unwrap());
+    let expected = [&written[..written.len() / 3], &fill(&mut rig, 2)].concat();
+    drop(rig);
+    assert!(fs::read(kept).unwrap().starts_with(&damaged));
+    let mut rig = Rig::start(root.path(), &settings);
+    assert!(rig.damages.is_empty() && rig.read(0).unwrap() == expected, "{:?}", rig.damages);
+}
+
+#[test]
 fn two_corrupt_checkpoints_stop_the_start_and_destroy_nothing() {
     let (root, settings) = fsync(LogLayout::Journal);
     let written = fill(&mut Rig::start(root.path(), &settings), 2);
