@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::bench::directory;
 use super::limited_disk::with_disk;
 use super::power;
+use super::power_loss::usual_count;
 use super::rig::{Rig, Settings};
 use super::shard::{EPOCH, fill, fsync};
 use crate::cluster::storage::segment::{list_names, list_segments, segment_path};
@@ -177,7 +178,8 @@ fn a_deleted_log_frees_its_files_and_its_successor_gets_none_of_its_batches() {
 fn a_change_of_the_layout_or_the_shards_survives_a_power_loss_at_any_point() {
     let (_, segments) = fsync(LogLayout::Segments);
     let (_, journal) = fsync(LogLayout::Journal);
-    for changed in [segments, Settings { shards: 2, ..journal.clone() }] {
+    let changes = [Settings { shards: 2, ..journal.clone() }, segments];
+    for changed in changes.into_iter().take(usual_count()) {
         let root = directory(DurabilityMode::Fsync).unwrap();
         let mut rig = Rig::start(root.path(), &journal);
         let kept = churn(&mut rig, 24, true);

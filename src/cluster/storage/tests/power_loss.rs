@@ -265,8 +265,13 @@ impl History {
     }
 }
 
+/// Returns how many seeds or variants a costly test runs: one, or two with `TEST_LONG`.
+pub(super) fn usual_count() -> usize {
+    if std::env::var_os("TEST_LONG").is_some() { 2 } else { 1 }
+}
+
 fn seeds() -> Range<u64> {
-    let usual = if std::env::var_os("TEST_LONG").is_some() { 2 } else { 1 };
+    let usual = usual_count() as u64;
     0..std::env::var("STORAGE_SEEDS").map_or(usual, |seeds| seeds.parse().unwrap())
 }
 
@@ -336,7 +341,8 @@ fn unsynced_modes_keep_a_prefix() {
 
 #[test]
 fn a_journal_that_copies_batches_and_reuses_files_keeps_what_was_acknowledged() {
-    for mode in [DurabilityMode::Fsync, DurabilityMode::DirectDsync] {
+    for mode in [DurabilityMode::Fsync, DurabilityMode::DirectDsync].into_iter().take(usual_count())
+    {
         run_histories(mode, LogLayout::Journal, seeds(), Variant::Copies);
     }
 }
