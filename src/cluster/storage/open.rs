@@ -219,7 +219,7 @@ impl<'a> LogOptions<'a> {
             cuts: 0,
             confirmed: Confirmed { start_offset, cuts: 0 },
             has_files,
-            // Assume compaction, the safe choice, because a journal replay deletes records before
+            // Assume compaction, the safe choice, because a ring's replay deletes records before
             // the owner can call `set_compacted`.
             is_compacted: true,
             is_deleted: false,

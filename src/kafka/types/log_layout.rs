@@ -10,8 +10,9 @@ pub enum LogLayout {
     /// partition written.
     #[default]
     Segments,
-    /// Appends are made durable in a journal file that all partitions of one shard (a broker's
-    /// event-loop thread) share, so one sync covers all of them. Segment files are written later.
+    /// Batches are stored in a journal that all partitions of one shard (a broker's event-loop
+    /// thread) share, so one sync covers all of them. Only batches that outlive their neighbours
+    /// are copied to segment files.
     Journal,
 }
 

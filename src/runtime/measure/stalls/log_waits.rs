@@ -1,5 +1,5 @@
 //! Explains the stalls in which a log held its writes back, while it waited for a segment or for
-//! journal space.
+//! a journal's next file.
 //!
 //! No thread is blocked meanwhile, and the event loop may be busy with other logs, so samples do
 //! not show these waits. The brokers report them instead.
@@ -13,11 +13,11 @@ use super::spans::Spans;
 use crate::kafka::types::{Acks, BrokerId};
 use crate::runtime::measure::storage::{Awaited, LogWait};
 
-/// The periods in which each broker's logs held their writes back for a segment or for journal
-/// space, converted to the load generator's clock.
+/// The periods in which each broker's logs held their writes back for a segment or for a journal's
+/// next file, converted to the load generator's clock.
 pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
 
-/// Blames a stall on a broker whose logs were waiting for a segment, or for journal space, during
+/// Blames a stall on a broker whose logs were waiting for a segment, or for a journal's file, during
 /// at least half of the wait of the stall's slowest record. Returns that cause and the broker, or
 /// `None` if no broker qualifies. Followers are considered only under `acks=all`.
 pub(crate) fn explain(

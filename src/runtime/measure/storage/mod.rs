@@ -13,7 +13,7 @@ use super::clock;
 use crate::kafka::types::{LogLayout, MonotonicTime, Preparation};
 
 /// The most entries in each of three lists: the times of segment rolls, checkpoints and deletions;
-/// the logs' waits for a segment or for journal space; and background flushes. Older entries are
+/// the logs' waits for a segment or a journal's file; and background flushes. Older entries are
 /// dropped, but stay in the counters.
 const MARKS_MAX: usize = 1 << 14;
 /// The most entries in the list of socket reads that closely followed a stall of their event loop.
@@ -180,7 +180,7 @@ impl StorageCounters {
         push_bounded(&self.marks, (clock::now(), counter), MARKS_MAX);
     }
 
-    /// Records that a log waited for `awaited` (a segment, or journal space) from `since` until
+    /// Records that a log waited for `awaited` (a segment, or a journal's file) from `since` until
     /// now.
     pub(crate) fn waited(&self, awaited: Awaited, since: MonotonicTime) {
         let wait = LogWait { awaited, from_ns: since.0, until_ns: clock::now().0 };

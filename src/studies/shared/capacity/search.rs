@@ -57,7 +57,8 @@ const ROLLS_FRACTION: f64 = 0.4;
 /// leaves time for more runs.
 const AMPLE_S: f64 = 120.0;
 const WHOLE_FRACTION_MIN: f64 = 0.1;
-/// The fraction of the write cap that is reserved for indexes, journals and errors in the estimate.
+/// The fraction of the write cap that is reserved for indexes, checkpoints and errors in the
+/// estimate.
 const UNCOUNTED_FRACTION: f64 = 0.03;
 /// The seconds that each run needs for starting, draining and storing its result.
 const OVERHEAD_S: f64 = 5.0;
