@@ -42,7 +42,7 @@ impl Link {
     /// Returns the directories in `data_directory` that have a link, each with that link. Fails if
     /// two have the same link, because deleting or moving either would take the other's batches.
     pub(super) fn list(data_directory: &Path) -> Result<Vec<(PathBuf, Link)>, StorageError> {
-        let mut links = Vec::new();
+        let mut links: Vec<(PathBuf, Link)> = Vec::new();
         for name in list_names(data_directory)? {
             let directory = data_directory.join(&name);
             if name.ends_with(|last: char| last.is_ascii_digit()) && directory.is_dir() {

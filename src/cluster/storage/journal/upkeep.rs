@@ -171,10 +171,10 @@ impl Upkeep {
     /// the later steps may free space.
     fn tidy(&mut self, is_idle: bool) -> Result<Rest, StorageError> {
         let is_tight = reserve::is_short() || !self.has_space(2 * self.file_bytes);
-        if is_tight {
-            self.remove_spares(0, true)?;
-        }
         let (mut usage, mut is_full, mut has_copied) = (self.usage(), false, false);
+        if is_tight {
+            unless_full(self.remove_spares(0, true), &mut is_full)?;
+        }
         let live_bytes = usage.live_bytes();
         if is_tight || usage.is_excessive() {
             has_copied = unless_full(self.copy(&usage), &mut is_full)? == Some(true);

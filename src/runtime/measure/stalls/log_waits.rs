@@ -17,7 +17,7 @@ use crate::runtime::measure::storage::{Awaited, LogWait};
 /// next file, converted to the load generator's clock.
 pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
 
-/// Blames a stall on a broker whose logs were waiting for a segment, or for a journal's file, during
+/// Blames a stall on a broker whose logs were waiting for a segment or a journal's file during
 /// at least half of the wait of the stall's slowest record. Returns that cause and the broker, or
 /// `None` if no broker qualifies. Followers are considered only under `acks=all`.
 pub(crate) fn explain(
