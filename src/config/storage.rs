@@ -29,7 +29,7 @@ pub struct StorageConfig {
     /// The directory in which an earlier release kept its journals, if they have moved there since
     /// its last start. They are replayed once and removed.
     pub journal_directory: Option<PathBuf>,
-    /// The size in bytes of a journal's files, which only simulations and tests change.
+    /// The size in bytes of a journal's files, which only simulations, tests and `torture` change.
     pub(crate) journal_file_bytes: u64,
     pub(crate) group_commit: GroupCommit,
     pub(crate) write_back: WriteBack,

@@ -65,6 +65,11 @@ const CONTROLLER_SILENCE_MAX: Duration = Duration::from_secs(2);
 /// and touches at startup. Any further memory is allocated on demand.
 const POOL_BYTES_MAX: usize = 2 << 30;
 
+/// The size in bytes of a journal's files in a broker that takes injected faults and whose segments
+/// are no larger than this. A round of `ackmark torture` writes too little to fill a usual file, so
+/// its faults would never meet a file that is reused or freed.
+const TORTURED_FILE_BYTES: u64 = 1 << 20;
+
 /// Why a broker failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BrokerError {
@@ -242,11 +247,15 @@ fn open_storage(
     config: &BrokerConfig,
     preparer: &Preparer,
 ) -> Result<Vec<ShardStorage>, StorageError> {
+    let mut storage = config.storage.clone();
+    if config.fault_control && config.log.segment_bytes <= TORTURED_FILE_BYTES {
+        storage.journal_file_bytes = TORTURED_FILE_BYTES;
+    }
     let options = StorageOptions {
         broker: config.node_id,
         data_directory: &config.data_dir,
         log: &config.log,
-        storage: &config.storage,
+        storage: &storage,
         shards: config.shards,
         pool_bytes: config.memory_bytes_max.min(POOL_BYTES_MAX / config.shards),
         preparer,
