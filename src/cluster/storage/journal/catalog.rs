@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use super::format::{Change, LogId, Mark, Place};
+use super::index::IndexPart;
 use crate::cluster::storage::Contents;
 use crate::cluster::storage::segment::retention_timestamp_ms;
 use crate::kafka::record::BatchHeader;
@@ -95,8 +96,8 @@ pub(super) struct Extent {
 pub(super) enum Places {
     /// The file is not indexed yet, so the places are in memory.
     Held(Vec<Place>),
-    /// The file's index has `count` places at byte `position`.
-    Indexed { position: u32, count: u32 },
+    /// The places are in the file's index.
+    Indexed(IndexPart),
 }
 
 /// One log, as of the catalog's end.

@@ -6,7 +6,7 @@
 //! | checkpoint | `AKJL`, version (4 bytes), journal id, generation, incarnation, block size, shards, `stripe_brokers`, next log id, closed, end (sequence, file, position), files, logs, CRC-32C (4 bytes) |
 //! | file | number, bytes of groups, a list of at most one check (bytes used, CRC-32C) |
 //! | log | id, start offset, end offset of the copied batches, end offset, leader epochs (epoch, offset), the text of `producer-state`, segments (base offset, bytes, largest timestamp), extents |
-//! | extent | file, base offset, end offset, bytes, number of places, position of the places in the file's index, or 0 and the places |
+//! | extent | file, base offset, end offset, bytes, number of places, position of the places in the file's index and their digest, or 0 and the places |
 
 use bytes::{Buf, BufMut};
 
@@ -14,6 +14,7 @@ use super::catalog::{
     Catalog, DataFile, Extent, FileCheck, LogState, LogicalSegment, Places, Sharding,
 };
 use super::format::{LogId, Mark, PLACE_BYTES, Place};
+use super::index::IndexPart;
 use crate::cluster::storage::Contents;
 use crate::cluster::storage::format::producer_state;
 use crate::kafka::types::{LeaderEpoch, Offset, crc};
@@ -80,8 +81,8 @@ pub(super) fn encode_log(log: &LogState, out: &mut Vec<u8>) {
         put(out, &[*file]);
         put_offsets(out, &[offsets.start, offsets.end]);
         match places {
-            Places::Indexed { position, count } => {
-                put(out, &[*bytes, (*count).into(), (*position).into()]);
+            Places::Indexed(IndexPart { position, count, digest }) => {
+                put(out, &[*bytes, (*count).into(), (*position).into(), (*digest).into()]);
             }
             Places::Held(places) => {
                 put(out, &[*bytes, places.len() as u64, 0]);
@@ -183,7 +184,7 @@ impl<'a> Fields<'a> {
                 let (places, _) = self.bytes(count as usize * PLACE_BYTES)?.as_chunks();
                 Places::Held(places.iter().map(Place::decode).collect())
             }
-            position => Places::Indexed { position, count },
+            position => Places::Indexed(IndexPart { position, count, digest: self.number()? }),
         };
         Some(Extent { file, offsets, bytes, places })
     }

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | group | CRC-32C of the rest (4), length (4), incarnation (8), sequence (8), durable sequence at submission (8), entries |
 //! | entry | kind (1), log id (8), an offset, a producer id or the payload's length (8), payload |
-//! | index | for each log and each of its batches: end offset (8), position (4), length (4) |
+//! | index | for each log and each of its batches: end offset (8), position (4), length (4), checksum (4) |
 //!
 //! The incarnation is drawn at random for each start, so that no stale group, from a file's earlier
 //! use or from after a torn group, can continue the sequence.
@@ -172,7 +172,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// An index entry, which locates a batch in a data file.
+/// The location of a batch in a data file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) end_offset: Offset,

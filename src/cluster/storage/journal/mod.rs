@@ -7,7 +7,7 @@
 //!
 //! | part | modules |
 //! |---|---|
-//! | stored bytes and names | `format`, `checkpoint`, `link`, `files` |
+//! | stored bytes and names | `format`, `index`, `checkpoint`, `link`, `files` |
 //! | what each log holds, and where | `catalog`, `store` |
 //! | writes | this file, `prefault` |
 //! | reads | `reading`, `offline` |
@@ -19,6 +19,7 @@ pub(super) mod checkpoint;
 pub(super) mod files;
 pub(super) mod format;
 pub(super) mod home;
+mod index;
 pub(super) mod journals;
 pub(super) mod link;
 pub(super) mod offline;

@@ -7,8 +7,9 @@ use bytes::Bytes;
 
 use super::catalog::{Catalog, LogState};
 use super::files::JournalFiles;
+use super::format::LogId;
 use super::link::Link;
-use super::reading::{Wanted, read_extents, select};
+use super::reading::{Access, Wanted, read_extents, select};
 use super::recovery::replay;
 use crate::cluster::storage::read::DISK_READ_BYTES_MAX;
 use crate::cluster::storage::{StorageError, StoredBatch};
@@ -23,6 +24,7 @@ const CHECKPOINT_READS_MAX: usize = 4;
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Snapshot {
     files: JournalFiles,
+    log: LogId,
     pub(in crate::cluster::storage) state: LogState,
 }
 
@@ -45,7 +47,8 @@ impl Snapshot {
             };
             if !loaded.as_ref().is_some_and(is_passed) {
                 replayed?;
-                return Ok(catalog.logs.remove(&link.log).map(|state| Snapshot { files, state }));
+                let log = link.log;
+                return Ok(catalog.logs.remove(&log).map(|state| Snapshot { files, log, state }));
             }
         }
         Ok(None)
@@ -59,7 +62,7 @@ impl Snapshot {
     ) -> Result<VecDeque<StoredBatch>, StorageError> {
         let wanted = Wanted { from, until: self.state.end(), bytes_max: DISK_READ_BYTES_MAX };
         let extents = select(&self.state.extents, wanted);
-        let read = read_extents(&self.files, &extents, wanted, false);
+        let read = read_extents(&self.files, self.log, &extents, wanted, Access::ReadOnly);
         // A file is renamed before it is overwritten or freed. If it still has its name, the bytes
         // just read were the log's.
         if !extents.iter().all(|extent| self.files.data(extent.file).exists()) {

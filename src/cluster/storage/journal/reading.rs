@@ -5,10 +5,11 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::{self, ErrorKind};
+use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -17,7 +18,7 @@ use rustix::fs::{Advice, fadvise};
 
 use super::catalog::{Extent, Places};
 use super::files::JournalFiles;
-use super::format::{LogId, PLACE_BYTES, Place};
+use super::format::{LogId, Place};
 use super::store::Store;
 use crate::cluster::storage::background::queue::Job;
 use crate::cluster::storage::{StorageError, error};
@@ -40,6 +41,16 @@ pub(in crate::cluster::storage) struct Wanted {
     pub(in crate::cluster::storage) from: Offset,
     pub(in crate::cluster::storage) until: Offset,
     pub(in crate::cluster::storage) bytes_max: usize,
+}
+
+/// How a read treats the data files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Access {
+    /// Another process may own the journal, so a damaged index is not repaired.
+    ReadOnly,
+    Cached,
+    /// The batches that are read do not stay in the page cache.
+    Uncached,
 }
 
 /// The result of a background read: consecutive batches, which have not been checked.
@@ -107,8 +118,9 @@ pub(super) fn read_journal(
 ) -> Result<BytesMut, StorageError> {
     let _reading = store.begin_read();
     let extents = store.lock().catalog.logs.get(&log).map(|state| select(&state.extents, wanted));
-    let bypasses_cache = store.config.durability.is_direct();
-    read_extents(&store.files, &extents.unwrap_or_default(), wanted, bypasses_cache)
+    let is_direct = store.config.durability.is_direct();
+    let access = if is_direct { Access::Uncached } else { Access::Cached };
+    read_extents(&store.files, log, &extents.unwrap_or_default(), wanted, access)
 }
 
 /// Returns copies of the extents that a read needs, each with at most [`PLACES_MAX`] held places.
@@ -135,14 +147,16 @@ pub(super) fn select(extents: &VecDeque<Extent>, wanted: Wanted) -> Vec<Extent> 
     selected
 }
 
-/// Reads the wanted batches of the consecutive `extents`. The result ends early where a file is
-/// missing or too short. With `bypasses_cache`, no batch stays in the page cache.
+/// Reads the wanted batches of the consecutive `extents` of `log`. The result ends early where a
+/// file is missing or too short, or where a damaged index cannot be rebuilt.
 pub(super) fn read_extents(
     files: &JournalFiles,
+    log: LogId,
     extents: &[Extent],
     wanted: Wanted,
-    bypasses_cache: bool,
+    access: Access,
 ) -> Result<BytesMut, StorageError> {
+    let bypasses_cache = access == Access::Uncached;
     let failed =
         |number| move |error| StorageError::io("read the journal", &files.data(number))(error);
     let (mut planned, mut total) = (Vec::new(), 0);
@@ -150,7 +164,8 @@ pub(super) fn read_extents(
         let Some(file) = files.open(extent.file)? else { break };
         // Read-ahead would fetch other logs' batches, and could race with a direct write.
         advise(&file, 0..0, Advice::Random);
-        let mut places = places_from(&file, extent, wanted.from).map_err(failed(extent.file))?;
+        let mut places =
+            places_from(&file, &files.data(extent.file), log, extent, wanted.from, access)?;
         let (until, mut count) = (wanted.until.min(extent.offsets.end), 0);
         for place in &places {
             let length = place.length as usize;
@@ -192,36 +207,26 @@ pub(super) fn read_extents(
 
 /// Returns up to [`PLACES_MAX`] places of `extent`, from that of the batch that contains `from`.
 /// They end before the first that lies outside the file.
-fn places_from(file: &File, extent: &Extent, from: Offset) -> io::Result<Vec<Place>> {
-    let mut places = match extent.places {
-        Places::Held(ref places) => places.clone(),
-        Places::Indexed { position, count } => match read_index(file, position, count, from) {
-            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Vec::new(),
-            read => read?,
+fn places_from(
+    file: &File,
+    path: &Path,
+    log: LogId,
+    extent: &Extent,
+    from: Offset,
+    access: Access,
+) -> Result<Vec<Place>, StorageError> {
+    let mut places = match &extent.places {
+        Places::Held(places) => places.clone(),
+        Places::Indexed(part) => match part.read(file, from, PLACES_MAX) {
+            places if !places.is_empty() => places,
+            _ => part.rebuild(file, path, log, extent.offsets.start, access != Access::ReadOnly)?,
         },
     };
     places.retain(|place| place.end_offset > from);
-    let length = file.metadata()?.len();
-    places.truncate(places.iter().take_while(|place| place.end() <= length).count());
+    let length = file.metadata().map_err(StorageError::io("read the journal", path))?.len();
+    let inside = places.iter().take_while(|place| place.end() <= length).count();
+    places.truncate(inside.min(PLACES_MAX));
     Ok(places)
-}
-
-fn read_index(file: &File, position: u32, count: u32, from: Offset) -> io::Result<Vec<Place>> {
-    let read = |range: Range<usize>| -> io::Result<Vec<Place>> {
-        let mut bytes = vec![0; range.len() * PLACE_BYTES];
-        file.read_exact_at(&mut bytes, u64::from(position) + (range.start * PLACE_BYTES) as u64)?;
-        Ok(bytes.as_chunks().0.iter().map(Place::decode).collect())
-    };
-    // Bisect until the first wanted place is within a page of `low`.
-    let (mut low, mut high) = (0, count as usize);
-    while (high - low) * PLACE_BYTES > PAGE_BYTES as usize {
-        let middle = low.midpoint(high);
-        match read(middle..middle + 1)?[0].end_offset <= from {
-            true => low = middle + 1,
-            false => high = middle,
-        }
-    }
-    read(low..(count as usize).min(low + PLACES_MAX))
 }
 
 /// Groups `places` into runs that are read with one call, each with its byte range.

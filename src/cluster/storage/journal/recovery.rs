@@ -1,5 +1,6 @@
 //! Rebuilds a journal's catalog from its files: loads the checkpoint, applies the entries after it,
-//! and ends each log before a batch that a damaged file has lost. Nothing here changes a file.
+//! and ends each log before a batch that a damaged file has lost. The only change to a file is the
+//! repair of a damaged index by [`first_corrupt`].
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,7 @@ use super::catalog::{Catalog, LogState, Record};
 use super::checkpoint::decode_log;
 use super::files::JournalFiles;
 use super::format::{Change, Entry, GROUP_HEADER_BYTES, GroupHeader, LogId, Mark};
-use super::reading::{Wanted, read_extents, select};
+use super::reading::{Access, Wanted, read_extents, select};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::device;
 use crate::cluster::storage::format::scan::Window;
@@ -37,17 +38,17 @@ fn replay_file(
     let mut window = Window::new(&file, &path)?;
     loop {
         let (incarnation, sequence) = (catalog.incarnation, catalog.end.sequence);
-        let is_next = |group: &GroupHeader| group.sequence == sequence;
-        let Some(mut entries) = group_at(&mut window, position, incarnation, is_next)? else {
+        let is_next =
+            |group: &GroupHeader| group.incarnation == incarnation && group.sequence == sequence;
+        let Some(entries) = group_at(&mut window, position, is_next)? else {
             return Ok(sequence > first);
         };
         let end = position + (GROUP_HEADER_BYTES + entries.len()) as u64;
-        while let Some(Entry { log, change, payload }) = Entry::decode(&mut entries) {
+        for (Entry { log, change, payload }, position) in located_entries(entries, position) {
             let adopted = || (change == Change::Adopt).then(|| decode_log(payload)).flatten();
             let first_state = || adopted().unwrap_or_else(|| LogState::starting_at(Offset::ZERO));
             catalog.logs.entry(log).or_insert_with(first_state);
             catalog.next_log = catalog.next_log.max(LogId(log.0 + 1));
-            let position = (end - (entries.len() + payload.len()) as u64) as u32;
             let batch = parse_batch(payload).ok();
             catalog.apply(&Record { log, change, batch, file: number, position });
         }
@@ -56,19 +57,30 @@ fn replay_file(
     }
 }
 
-/// Returns the encoded entries of the group at byte `position`, if it is intact, belongs to
-/// `incarnation`, and is accepted by `is_wanted`.
+/// Decodes the `entries` of the group at byte `position`, each with its payload's byte position.
+pub(super) fn located_entries(
+    mut entries: &[u8],
+    position: u64,
+) -> impl Iterator<Item = (Entry<'_>, u32)> {
+    let end = position + (GROUP_HEADER_BYTES + entries.len()) as u64;
+    std::iter::from_fn(move || {
+        let entry = Entry::decode(&mut entries)?;
+        Some((entry, (end - (entries.len() + entry.payload.len()) as u64) as u32))
+    })
+}
+
+/// Returns the encoded entries of the group at byte `position`, if it is intact and is accepted by
+/// `is_wanted`.
 pub(in crate::cluster::storage) fn group_at<'w>(
     window: &'w mut Window<'_>,
     position: u64,
-    incarnation: u64,
     is_wanted: impl Fn(&GroupHeader) -> bool,
 ) -> Result<Option<&'w [u8]>, StorageError> {
     if position >= window.length() {
         return Ok(None);
     }
     match GroupHeader::decode(window.bytes(position, GROUP_HEADER_BYTES)?) {
-        Some(group) if group.incarnation == incarnation && is_wanted(&group) => {
+        Some(group) if is_wanted(&group) => {
             Ok(group.entries(window.bytes(position, group.length)?))
         }
         _ => Ok(None),
@@ -81,14 +93,16 @@ pub(super) fn was_next_durable(
     files: &JournalFiles,
     catalog: &Catalog,
 ) -> Result<bool, StorageError> {
-    let is_witness = |group: &GroupHeader| group.durable_sequence > catalog.end.sequence;
     let Catalog { end, incarnation, block_bytes, .. } = *catalog;
+    let is_witness = |group: &GroupHeader| {
+        group.incarnation == incarnation && group.durable_sequence > end.sequence
+    };
     for number in files.list()?.into_iter().filter(|number| *number >= end.file) {
         let (Some(file), path) = (files.open(number)?, files.data(number)) else { continue };
         let mut window = Window::new(&file, &path)?;
         let start = if number == end.file { end.position } else { 0 };
         for position in (start..window.length()).step_by(block_bytes) {
-            if group_at(&mut window, position, incarnation, is_witness)?.is_some() {
+            if group_at(&mut window, position, is_witness)?.is_some() {
                 return Ok(true);
             }
         }
@@ -117,6 +131,7 @@ pub(super) fn doubtful_files(
 /// intact, with the number of its file.
 pub(super) fn first_corrupt(
     files: &JournalFiles,
+    id: LogId,
     log: &LogState,
     doubtful: &BTreeSet<u64>,
 ) -> Result<Option<(Offset, u64)>, StorageError> {
@@ -124,7 +139,8 @@ pub(super) fn first_corrupt(
         let (mut from, until) = (extent.offsets.start.max(log.start), extent.offsets.end);
         while from < until {
             let wanted = Wanted { from, until, bytes_max: DISK_READ_BYTES_MAX };
-            let bytes = read_extents(files, &select(&log.extents, wanted), wanted, false)?;
+            let extents = select(&log.extents, wanted);
+            let bytes = read_extents(files, id, &extents, wanted, Access::Cached)?;
             match intact_batches(&bytes, from, &log.contents.epochs).last() {
                 Some((header, _)) => from = header.end_offset(),
                 None => return Ok(Some((from, extent.file))),

@@ -183,7 +183,9 @@ impl Takeover<'_> {
         doubtful: &BTreeSet<u64>,
     ) -> Result<(), StorageError> {
         for (id, log) in &mut catalog.logs {
-            let Some((offset, number)) = first_corrupt(files, log, doubtful)? else { continue };
+            let Some((offset, number)) = first_corrupt(files, *id, log, doubtful)? else {
+                continue;
+            };
             let mut damage = format!(
                 "{}: damaged: {} ends at offset {offset} instead of {}",
                 files.data(number).display(),

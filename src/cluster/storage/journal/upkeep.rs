@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use super::catalog::{Extent, LogState, Places};
 use super::checkpoint;
+use super::index::IndexPart;
 use super::policy::Usage;
 use super::store::Store;
 use crate::cluster::storage::StorageError;
@@ -298,8 +299,8 @@ impl Upkeep {
             if let Some(Extent { places: Places::Held(places), .. }) = extent_in(log, number) {
                 let position = u32::try_from(data_bytes + index.len() as u64);
                 let position = position.expect("a data file and its index are below 4 GiB");
-                indexed.insert(*id, Places::Indexed { position, count: places.len() as u32 });
-                places.iter().for_each(|place| place.encode(&mut index));
+                let part = IndexPart::encode(places, position, &mut index);
+                indexed.insert(*id, Places::Indexed(part));
             }
         }
         drop(shared);

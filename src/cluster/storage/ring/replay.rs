@@ -168,6 +168,9 @@ impl Ring<'_> {
         is_wanted: impl Fn(&GroupHeader) -> bool,
     ) -> Result<Option<&[u8]>, StorageError> {
         let position = self.header.file_position(position);
-        group_at(&mut self.window, position, self.header.incarnation, is_wanted)
+        let incarnation = self.header.incarnation;
+        group_at(&mut self.window, position, |group| {
+            group.incarnation == incarnation && is_wanted(group)
+        })
     }
 }

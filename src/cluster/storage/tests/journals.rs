@@ -4,6 +4,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+
 use super::bench::directory;
 use super::limited_disk::with_disk;
 use super::power;
@@ -231,6 +234,43 @@ fn a_start_reads_no_indexed_file_and_a_corrupt_batch_in_one_fails_only_its_read(
         "{:?}",
         rig.damages
     );
+}
+
+#[test]
+fn a_damaged_index_is_rebuilt_from_the_groups_or_else_reported() {
+    const FILE_BYTES: usize = 32 << 10;
+    let (root, mut settings) = fsync(LogLayout::Journal);
+    settings.storage.journal_file_bytes = FILE_BYTES as u64;
+    // The first file gets two logs, two incarnations, and a batch that is replaced.
+    let mut rig = Rig::start(root.path(), &settings);
+    let [first, _, other] = [0, 0, 1].map(|log| rig.append(log, EPOCH, b"value"));
+    rig.turn(0..2);
+    rig.settle();
+    drop(rig);
+    let mut rig = Rig::start(root.path(), &settings);
+    rig.replicas[0].log.truncate(&mut rig.disk, Offset(2)).unwrap();
+    let written = [[first, fill(&mut rig, 8)].concat(), other];
+    rig.close();
+    let path = data_files(root.path()).remove(0);
+    let intact = fs::read(&path).unwrap();
+    let check = |mut rig: Rig| {
+        assert!([0, 1].map(|log| rig.read(log).unwrap()) == written);
+        assert!(rig.damages.is_empty() && fs::read(&path).unwrap() == intact, "{:?}", rig.damages);
+    };
+
+    let rig = Rig::start(root.path(), &settings);
+    flip(&path, ChaCha8Rng::seed_from_u64(0).random_range(FILE_BYTES..intact.len()));
+    assert!([0, 1].map(|log| stored(&rig.directory(log))) == written);
+    assert!(fs::read(&path).unwrap() != intact, "only the owner repairs a file");
+    check(rig);
+    fs::write(&path, &intact[..FILE_BYTES]).unwrap();
+    check(Rig::start(root.path(), &settings));
+
+    // The file also loses its last group, which has a batch of the first log.
+    fs::write(&path, &intact[..FILE_BYTES - 4096]).unwrap();
+    let mut rig = Rig::start(root.path(), &settings);
+    assert!(rig.damages[0].contains("topic-0 ends at offset 0"), "{:?}", rig.damages);
+    assert!(rig.read(1).unwrap() == written[1]);
 }
 
 #[test]
