@@ -10,8 +10,8 @@ use rand_chacha::ChaCha8Rng;
 use super::bench::directory;
 use super::limited_disk::with_disk;
 use super::power;
-use super::power_loss::usual_count;
-use super::rig::{Rig, Settings};
+use super::power_loss::{is_long, usual_count};
+use super::rig::{Rig, Settings, batch};
 use super::shard::{EPOCH, fill, fsync};
 use crate::cluster::storage::segment::{list_names, list_segments, segment_path};
 use crate::cluster::storage::{CLEAN_STOP_FILE, StorageError, StoredBatches, keep_records};
@@ -101,6 +101,18 @@ fn retention_reuses_the_files_and_copies_nothing() {
     drop(rig);
     let mut rig = Rig::start(root.path(), &settings);
     assert!(rig.damages.is_empty() && rig.read(0).unwrap() == written, "{:?}", rig.damages);
+}
+
+#[test]
+fn groups_of_a_files_earlier_use_are_not_replayed() {
+    for count in (10..50_i64).filter(|count| is_long() || [30, 33].contains(count)) {
+        let (root, settings) = fsync(LogLayout::Journal);
+        churn(&mut Rig::start(root.path(), &settings), count as usize, false);
+        let kept: Vec<u8> =
+            (count - 4..count).flat_map(|at| batch(2 * at, EPOCH, &[7; 3500])).collect();
+        let mut rig = Rig::start(root.path(), &settings);
+        assert!(rig.damages.is_empty() && rig.read(0).unwrap() == kept, "{count}");
+    }
 }
 
 #[test]

@@ -265,9 +265,13 @@ impl History {
     }
 }
 
+pub(super) fn is_long() -> bool {
+    std::env::var_os("TEST_LONG").is_some()
+}
+
 /// Returns how many seeds or variants a costly test runs: one, or two with `TEST_LONG`.
 pub(super) fn usual_count() -> usize {
-    if std::env::var_os("TEST_LONG").is_some() { 2 } else { 1 }
+    if is_long() { 2 } else { 1 }
 }
 
 fn seeds() -> Range<u64> {

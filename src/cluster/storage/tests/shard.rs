@@ -6,7 +6,8 @@ use tempfile::TempDir;
 
 use super::bench::directory;
 use super::power;
-use super::rig::{Rig, Settings};
+use super::power_loss::is_long;
+use super::rig::{Rig, Settings, batch};
 use crate::cluster::storage::segment::{list_names, list_segments, segment_path};
 use crate::cluster::storage::{StorageError, StoredBatches, check_versions};
 use crate::kafka::types::{
@@ -112,6 +113,21 @@ fn rolls_and_retention_of_many_journaled_logs_take_only_the_syncs_of_their_write
     });
     assert_eq!(images.len(), 3, "the batches, the start offsets, and now");
     assert!(rig.replicas.iter().all(|replica| replica.log.stored_start_offset() == Offset(2)));
+    // The offsets that a log may have in each image, as its start and its end.
+    let allowed: [&[(i64, i64)]; 3] = [&[(0, 0), (0, 2)], &[(0, 2), (2, 2)], &[(2, 2)]];
+    let written = batch(0, EPOCH, b"value");
+    for (image, allowed) in images.iter().zip(allowed).skip(usize::from(!is_long())) {
+        let root = directory(DurabilityMode::Fsync).unwrap();
+        image.write_to(root.path());
+        let mut rig = power::simulate(None, 0, || Rig::start(root.path(), &settings));
+        assert_eq!(rig.damages, [""; 0]);
+        for index in 0..40 {
+            let log = &rig.replicas[index].log;
+            let (start, end) = (log.log_start_offset().0, log.log_end_offset().0);
+            assert!(allowed.contains(&(start, end)), "log {index} has {start}..{end}");
+            assert!(start == end || rig.read(index).unwrap() == written, "log {index}");
+        }
+    }
 }
 
 #[test]
