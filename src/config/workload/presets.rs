@@ -5,8 +5,10 @@ use crate::config::cells::Cell;
 use crate::kafka::types::{LogLayout, SystemKind};
 
 /// The number of replicas on one shard from which `fast` uses a journal. With fewer, a journal has
-/// few syncs to save, and segments can be written in parallel.
-const JOURNAL_REPLICAS_MIN: usize = 4;
+/// few syncs to save, and segments are written in parallel.
+const JOURNAL_REPLICAS_MIN: usize = 16;
+/// The largest batches for which `fast` uses a journal. A larger one is worth a sync of its own.
+const JOURNAL_BATCH_BYTES_MAX: usize = 64 << 10;
 
 impl Workload {
     /// Returns whether the preset replaces segments with a journal for `cell`. It never does so if
@@ -20,6 +22,7 @@ impl Workload {
             && is_free
             && cell.durability.is_synced()
             && replicas >= JOURNAL_REPLICAS_MIN * cluster.brokers * cell.cluster.shards
+            && self.load.batch_bytes.max(cell.record_bytes) <= JOURNAL_BATCH_BYTES_MAX
     }
 
     /// Returns the `[cluster]` settings with the preset of `cell` applied.
@@ -107,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn fast_uses_a_journal_only_for_synced_modes_with_several_replicas_on_a_shard() {
+    fn fast_uses_a_journal_only_for_small_synced_batches_on_many_partitions() {
         let journals = |keys: &str| {
             let workload = read(&format!("cluster.preset = 'fast'\n{keys}")).unwrap();
             let blocks = workload.blocks();
@@ -120,14 +123,16 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         let synced = "matrix.durability = 'fsync'";
-        let counts = format!("{synced}\nmatrix.partitions = [1, 3, 4, 200]");
+        let counts = format!("{synced}\nmatrix.partitions = [3, 15, 16, 200]");
         assert_eq!(journals(&format!("{counts}\ncluster.shards = 1")), [false, true]);
         let modes = "matrix.durability = ['page-cache', 'direct', 'direct-dsync']";
-        let many = "cluster.shards = 2\nmatrix.partitions = 8";
+        let many = "cluster.shards = 2\nmatrix.partitions = 32";
         assert_eq!(journals(&format!("{many}\n{modes}")), [false, false, true]);
-        assert_eq!(journals(&format!("{many}\n{synced}\nload.batch_bytes = '512KiB'")), [true]);
+        assert_eq!(journals(&format!("{many}\n{synced}\nload.batch_bytes = '64KiB'")), [true]);
         for key in [
             "cluster.brokers = 4",
+            "load.batch_bytes = '65KiB'",
+            "matrix.record_bytes = '65KiB'",
             "cluster.log_layout = 'segments'",
             "matrix.log_layout = ['segments']",
             "cluster.segment_preparation = 'zero-fill'",
@@ -135,7 +140,7 @@ mod tests {
             assert_eq!(journals(&format!("{many}\n{synced}\n{key}")), [false], "{key}");
         }
         let default = read(&format!("{many}\n{synced}")).unwrap();
-        assert_eq!(default.cells()[0].cluster.log_layout, LogLayout::Segments);
+        assert_eq!(default.planned_journal_bytes(), 0);
     }
 
     #[test]
