@@ -78,7 +78,11 @@ fn measure(runner: &mut Runner<'_>, parts: &[Part], run_s: f64) -> Result<()> {
     // 5. The disk's speed with each mode's syncs, which the search must not crowd out.
     runner.probe_modes()?;
     // 6. The search for the highest rate.
-    if runner.start.record.profile().has_own_brokers { short_steps(runner) } else { Ok(()) }
+    if runner.start.record.profile().has_own_brokers {
+        short_steps(runner)?;
+    }
+    // 7. The disk's speed again, since the search may have used up its burst credit.
+    if runner.start.record.trials.is_empty() { Ok(()) } else { runner.watch_drive() }
 }
 
 fn run_part(runner: &mut Runner<'_>, part: Part, run_s: f64, following: usize) -> Result<()> {

@@ -312,7 +312,7 @@ fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let has_condition = seed % 2 == 1;
     let (case, factor) = if has_condition { draw_with_second_condition(seed) } else { draw(seed) };
-    let mut case = if is_whole { case } else { case.without_search() };
+    let mut case = if is_whole { case.with("--budget 5m") } else { case.without_search() };
     let need = &case.need.clone().unwrap();
     let sound = case.world;
     let fault = Dice::new(seed.rotate_left(32)).fault(&mut case.world, need);
@@ -435,7 +435,7 @@ pub(super) fn tally<C: Debug + Ord + Send>(
 }
 
 /// Checks the verdicts on the machines drawn from `seeds`. On one machine in every `whole_every`,
-/// the verdict also searches for the highest rate.
+/// the verdict has the default budget, and also searches for the highest rate.
 ///
 /// Returns the fraction of the unsustainable loads that got the outcome HOLDS, including those
 /// whose summary listed the cause as untested.
