@@ -95,6 +95,15 @@ impl Lengths {
 
     /// Returns the lengths with which `rounds` rounds of `sides` fill `room`, if they fit at all.
     fn fit(sides: &[Expected], room: Room, rounds: usize) -> Option<Lengths> {
+        Lengths::fit_with_hold(sides, room, rounds, HOLD_S.least)
+    }
+
+    fn fit_with_hold(
+        sides: &[Expected],
+        room: Room,
+        rounds: usize,
+        hold_s_min: f64,
+    ) -> Option<Lengths> {
         let steps = || sides.iter().flat_map(|side| &side.steps);
         let (count, holds) = (steps().count() as f64, sides.len() as f64);
         let each = room.left.times(1.0 / rounds as f64);
@@ -126,7 +135,7 @@ impl Lengths {
         let most = (0..200).map(|cuts| for_steps * 0.95_f64.powi(cuts)).find(|most| fits(*most))?;
         let lengths = with_hold(hold_s, most);
         let has_steps = count == 0.0 || lengths.step_s >= STEP_S.least - 1e-9;
-        (has_steps && (!room.has_maxima || hold_s >= HOLD_S.least)).then_some(lengths)
+        (has_steps && (!room.has_maxima || hold_s >= hold_s_min)).then_some(lengths)
     }
 
     /// Returns the lengths of the next of `rounds` further rounds, and how many of those fit.
@@ -144,7 +153,13 @@ impl Lengths {
     ) -> Option<(usize, Lengths)> {
         let overtime = Cost { seconds: OVERTIME_FRACTION * budget.as_secs_f64(), bytes: 0.0 };
         let longer = Room { left: room.left.plus(overtime), ..room };
-        Lengths::of_next(sides, room, further)
+        // If the steps wrote more than expected, shorter maxima are better than a lost round.
+        let is_needed = planned == ROUNDS_MIN && further > 0;
+        is_needed
+            .then(|| Lengths::fit_with_hold(sides, room, further, HOLD_S.least / 2.0))
+            .flatten()
+            .map(|lengths| (further, lengths))
+            .or_else(|| Lengths::of_next(sides, room, further))
             .or_else(|| Lengths::of_next(sides, longer, further).filter(|_| planned == ROUNDS_MIN))
     }
 

@@ -82,7 +82,9 @@ fn measure(runner: &mut Runner<'_>, parts: &[Part], run_s: f64) -> Result<()> {
         short_steps(runner)?;
     }
     // 7. The disk's speed again, since the search may have used up its burst credit.
-    if runner.start.record.trials.is_empty() { Ok(()) } else { runner.watch_drive() }
+    let record = &runner.start.record;
+    let is_open = !record.trials.is_empty() && record.drive.slowdown().is_none();
+    if is_open { runner.watch_drive() } else { Ok(()) }
 }
 
 fn run_part(runner: &mut Runner<'_>, part: Part, run_s: f64, following: usize) -> Result<()> {

@@ -48,7 +48,7 @@ fn the_preset_fast_runs_many_partitions_on_a_journal_and_says_so() {
     let ended = Run::of(
         "name = 't'\n[load]\nwarmup = '0s'\nduration = '300ms'\nrepeats = 1\n\
          [cluster]\npreset = 'fast'\nshards = 1\n\
-         [matrix]\npartitions = [3, 4]\ndurability = ['fsync']\nrate = ['200/s']\n",
+         [matrix]\npartitions = [3, 16]\ndurability = ['fsync']\nrate = ['200/s']\n",
     )
     .after("measuring the floor again", |_| {});
     assert_eq!(ended.status, Some(0), "{}", ended.errors);
