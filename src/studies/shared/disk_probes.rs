@@ -141,11 +141,11 @@ impl Drive {
     ///
     /// Cloud volumes count up to 256 KiB as one request. Under an IOPS limit, the deep-queue
     /// probe's writes of 128 KiB therefore reach half the speed of the other probes and of the
-    /// load.
+    /// load. The median probe counts, because a little burst credit can double the speed of one.
     pub(crate) fn is_capped_by_requests(&self, bytes_per_s: f64) -> bool {
         let Some(capped) = self.deep_bytes_per_s.map(|deep| 2.0 * deep) else { return false };
-        let fastest = self.fastest_bytes_per_s();
-        fastest.min(bytes_per_s) > SLOW_FRACTION * capped && capped > SLOW_FRACTION * fastest
+        let usual = speed(&self.probes).unwrap_or(0.0);
+        usual.min(bytes_per_s) > SLOW_FRACTION * capped && capped > SLOW_FRACTION * usual
     }
 
     /// Returns whether a replica's writes per second levelled off at the IOPS that the deep-queue

@@ -223,6 +223,26 @@ fn the_advice_of_more_threads_keeps_the_producers() {
 }
 
 #[test]
+fn busy_cpus_are_named_instead_of_a_drive_only_if_that_was_often_idle() {
+    for (utilisation, name) in [(0.6, "cpus"), (1.0, "drive_bandwidth")] {
+        let mut evidence = full(|seen| seen.usage.busy = Some(0.99));
+        evidence.usage.drive_utilisation = Some(utilisation);
+        assert_eq!(named(&evidence), (Fails, vec![name]));
+    }
+}
+
+#[test]
+fn one_fast_probe_does_not_make_a_limit_on_bandwidth_one_on_iops() {
+    let is_capped = |speeds: [f64; 3]| {
+        let mut drive = blank_record().drive;
+        speeds.iter().for_each(|speed| drive.add_probe(0.0, &[*speed]));
+        drive.deep_bytes_per_s = Some(200e6);
+        drive.is_capped_by_requests(f64::INFINITY)
+    };
+    assert!(is_capped([400e6, 390e6, 200e6]) && !is_capped([400e6, 205e6, 200e6]));
+}
+
+#[test]
 fn two_waits_of_like_length_are_both_named() {
     let evidence = Evidence { sync_ms: 5.0, round_trip_ms: 6.0, ..late(|_| {}) };
     assert_eq!(named(&evidence), (Fails, vec!["drive_syncs", "distance"]));
