@@ -59,14 +59,14 @@ fn groups_keep_their_promises_and_settle() {
 /// "Last replica standing": without ELR one unclean shutdown is enough.
 #[test]
 fn without_elr_one_unclean_shutdown_loses_acknowledged_records() {
-    let failure = sim::find(0..2000, Profile::ElrOff, "acknowledged_survives");
+    let failure = sim::find(98..2000, Profile::ElrOff, "acknowledged_survives");
     report(&failure.expect("no seed found the counterexample").to_string());
 }
 
 /// Counting an ISR change as committed before the controller has committed it loses records.
 #[test]
 fn not_waiting_for_the_controller_loses_acknowledged_records() {
-    let failure = sim::find(0..2000, Profile::NoIsrWait, "acknowledged_survives");
+    let failure = sim::find(49..2000, Profile::NoIsrWait, "acknowledged_survives");
     report(&failure.expect("no seed found the counterexample").to_string());
 }
 

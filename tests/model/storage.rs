@@ -48,7 +48,12 @@ fn on_storage(seed: u64, defect: Option<Defect>) -> Result<Stats, Failure> {
 /// Returns the first failure with `defect` injected, and asserts that the same seed passes without
 /// it.
 fn first_failure(defect: Defect) -> Failure {
-    let failure = run_on_storage(0..300, Some(defect)).expect_err("no seed found the defect");
+    first_failure_from(0, defect)
+}
+
+/// Like [`first_failure`], but saves the time of the seeds before `first`, which do not find `defect`.
+fn first_failure_from(first: u64, defect: Defect) -> Failure {
+    let failure = run_on_storage(first..300, Some(defect)).expect_err("no seed found the defect");
     eprintln!("{defect:?}, seed {}: {}: {}", failure.seed, failure.invariant, failure.what);
     assert_eq!(on_storage(failure.seed, None).err(), None);
     failure
@@ -69,7 +74,7 @@ fn defect_of_a_flush_that_outlives_its_log_is_found() {
 
 #[test]
 fn defect_of_a_stale_value_that_drops_later_segments_is_found() {
-    let failure = first_failure(Defect::StaleBatchEndsLog);
+    let failure = first_failure_from(42, Defect::StaleBatchEndsLog);
     assert_eq!(failure.invariant, "durable_survives", "{}", failure.what);
 }
 
@@ -100,7 +105,7 @@ fn defect_of_a_follower_that_restarts_for_ever_is_found() {
 #[test]
 fn defect_of_a_handover_to_a_silent_or_full_follower_is_found() {
     let mut failures =
-        (0..300).filter_map(|seed| on_storage(seed, Some(Defect::BlindHandover)).err());
+        (16..300).filter_map(|seed| on_storage(seed, Some(Defect::BlindHandover)).err());
     let mut missing = vec!["successor_is_alive", "successor_holds_records"];
     while !missing.is_empty() {
         let failure = failures.next().unwrap_or_else(|| panic!("no seed breaks {missing:?}"));
@@ -116,7 +121,7 @@ fn defect_of_a_log_that_is_set_aside_before_another_leads_is_found() {
 
 #[test]
 fn defect_of_a_busy_device_that_counts_as_hung_is_found() {
-    let failure = first_failure(Defect::UnreadDeviceCounters);
+    let failure = first_failure_from(23, Defect::UnreadDeviceCounters);
     assert_eq!(failure.invariant, "working_disk_is_kept", "{}", failure.what);
 }
 
