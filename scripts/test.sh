@@ -2,6 +2,7 @@
 # Runs all tests, then lists the slowest, each phase's time and the skips.
 # A test skips by printing a line that starts with SKIPPED.
 # If EXPECTED_SKIPS names a file of regular expressions, a skip that matches none fails.
+# A full run also runs the command in TEST_ALSO, while it waits for the tests that only compute.
 # With TEST_LONG=1, the tests run all their seeds, and those of tests/suite/long.txt run too.
 #   test.sh --quick     runs the unit tests with fewer seeds, and the tests of tests/suite/quick.txt
 #   test.sh --build     only builds the tests that use the optimised library
@@ -30,9 +31,8 @@ run() {
     '')
         build || return
         echo "phase: $SECONDS build"
-        TEST_BESIDE=scripts/test_computing.sh optimised "${integration[@]}" -- --show-output || failed=1
-        # These tests mostly wait for timers and sockets.
-        unit_tests --show-output --test-threads=$(($(nproc) + 1)) "${computing[@]/#/--skip=}" || failed=1
+        TEST_BESIDE=scripts/test_computing.sh TEST_MEANWHILE=scripts/test_waiting.sh \
+            optimised "${integration[@]}" -- --show-output || failed=1
         ;;
     --quick)
         export TEST_LIST=tests/suite/quick.txt PROPTEST_CASES=${PROPTEST_CASES:-32}

@@ -19,6 +19,12 @@ if [[ ${CARGO_INCREMENTAL-} != 0 ]]; then
 fi
 runner=(--config "target.'cfg(all())'.runner = 'scripts/test_runner.sh'")
 
+# Removes the variables that a calling Cargo set for its test. Build scripts watch them, and would all
+# run again.
+leave_calling_cargo() {
+    unset OUT_DIR "${!CARGO_PKG_@}" "${!CARGO_MANIFEST_@}"
+}
+
 # optimised ARGUMENT...: runs `cargo test` with the optimised library.
 optimised() {
     "${cargo[@]}" test --features internals --no-fail-fast "${runner[@]}" "${optimised_units[@]}" "$@"

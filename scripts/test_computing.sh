@@ -5,9 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 # shellcheck source=scripts/test_builds.sh
 source scripts/test_builds.sh
-
-# The calling Cargo set these for its test. Build scripts watch them, and would all run again.
-unset OUT_DIR "${!CARGO_PKG_@}" "${!CARGO_MANIFEST_@}"
+leave_calling_cargo
 
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT

@@ -5,6 +5,7 @@
 # From the environment: TEST_JOBS (tests at once), TEST_LIST (a file that selects among the suite's).
 # TEST_BESIDE names a program that runs at idle priority beside the suite, which leaves the CPUs partly idle.
 # That makes a full run, which leaves out the tests of tests/suite/long.txt unless TEST_LONG is set.
+# TEST_MEANWHILE names one that runs at normal priority after the busy part of the suite, beside the first.
 set -euo pipefail
 
 patterns() { sed -E '/^(#|$)/d' "$1"; }
@@ -91,6 +92,7 @@ while IFS= read -r test; do run_one "$test"; done <"$logs/alone"
 echo "phase: $((SECONDS - alone_from_s)) suite, alone"
 
 beside_status=0
+"${TEST_MEANWHILE:-true}" </dev/null || beside_status=$?
 if [[ -n $beside ]]; then
     waiting_from_s=$SECONDS
     wait "$beside" || beside_status=$?
