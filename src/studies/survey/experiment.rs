@@ -58,13 +58,19 @@ impl Experiment {
     /// Returns the seconds of the write-back after `top` that a longer load would not hide.
     ///
     /// The disk has nothing to write until the logs, to which the steps have appended `logged_bytes`,
-    /// next roll. Without an allowance for that idle time, the page cache would seem slower than
-    /// fsync on a saturated disk.
+    /// next roll. That roll flushes only the new bytes, so the disk may be idle again until the second.
+    /// Without an allowance for that idle time, the page cache would seem slower than fsync on a
+    /// saturated disk.
     pub(super) fn lasting_write_back_s(&self, top: &Loaded, logged_bytes: f64) -> f64 {
         let segments_bytes = self.segment_bytes as f64 * f64::from(self.partitions);
-        let first_bytes = segments_bytes - logged_bytes % segments_bytes;
-        let idle = top.sending.mul_f64((first_bytes / top.batch_bytes.max(1) as f64).min(1.0));
-        top.write_back.saturating_sub(idle).as_secs_f64()
+        let share = |bytes: f64| (bytes / top.batch_bytes.max(1) as f64).min(1.0);
+        let first = share(segments_bytes - logged_bytes % segments_bytes);
+        let second = (first + share(segments_bytes)).min(1.0);
+        let [sending_s, write_back_s] =
+            [top.sending, top.write_back].map(|time| time.as_secs_f64());
+        let first_flush_s = first * ((1.0 - first) * sending_s + write_back_s);
+        let idle_s = (first * sending_s).max(second * sending_s - first_flush_s);
+        (write_back_s - idle_s).max(0.0)
     }
 
     /// Returns whether a side's maxima were too short to fill the two segments of each log after
@@ -140,5 +146,7 @@ mod tests {
         // The steps have left the segments half full, so it begins after an eighth.
         assert_eq!(counted_s(4, 7, 125e6), 6.5);
         assert_eq!(counted_s(4, 7, 375e6), 6.5);
+        // The first roll comes after 0.1 s and is flushed in 0.27 s, and the second comes after 1.1 s.
+        assert!((counted_s(4, 7, 225e6) - 6.17).abs() < 0.01);
     }
 }

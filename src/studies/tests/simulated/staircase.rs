@@ -134,9 +134,15 @@ impl Staircase {
         counts.due_records = counts.sent_records;
         (counts.unanswered_records, counts.unsent_records) = (0, 0);
         // The model begins with empty segments. Those that the steps have left roll sooner, so the
-        // disk begins and ends its write-back that much earlier.
-        let filled_bytes = self.logged_bytes % (load.partitions * load.segment_bytes);
-        let earlier_s = sending_s * filled_bytes / (cluster.load_s * load.bytes_per_s);
+        // disk can write their new bytes while the model's is still idle.
+        let segments_bytes = load.partitions * load.segment_bytes;
+        let (filled_bytes, sent_bytes) =
+            (self.logged_bytes % segments_bytes, cluster.load_s * load.bytes_per_s);
+        let busy_s = cluster.at.time - sending_s * (segments_bytes / sent_bytes).min(1.0);
+        let new_bytes = segments_bytes - filled_bytes;
+        let earlier_s =
+            (sending_s * filled_bytes).min(busy_s * new_bytes - sending_s * new_bytes).max(0.0)
+                / sent_bytes;
         let write_back_s = (cluster.at.time - sending_s - earlier_s).max(0.0);
         let loaded = loaded(&measured, sending_s, write_back_s);
         session.record(0, &trace, measured);
