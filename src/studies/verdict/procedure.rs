@@ -84,7 +84,9 @@ fn measure(runner: &mut Runner<'_>, parts: &[Part], run_s: f64) -> Result<()> {
     // 7. The disk's speed again, since the search may have used up its burst credit.
     let record = &runner.start.record;
     let is_open = !record.trials.is_empty() && record.drive.slowdown().is_none();
-    if is_open { runner.watch_drive() } else { Ok(()) }
+    // A step that was stopped leaves its logs dirty, and a probe would first write them back.
+    let has_ended_well = !runner.is_interrupted() && runner.left().seconds > 0.0;
+    if is_open && has_ended_well { runner.watch_drive() } else { Ok(()) }
 }
 
 fn run_part(runner: &mut Runner<'_>, part: Part, run_s: f64, following: usize) -> Result<()> {

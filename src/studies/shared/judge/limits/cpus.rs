@@ -34,9 +34,11 @@ pub(super) const CROWDED_CPUS: Fact =
 pub(super) const CPUS_ARE_BOTTLENECK: Fact =
     fact("the CPUs were closer to their limit than the drive", |run| {
         let seen = run.seen;
-        // A high `%util` does not show that a disk is saturated, but a low one shows that it is not.
-        let drive_share = (seen.drive_share.unwrap_or(UNSEEN_DRIVE_FRACTION))
-            .min(seen.usage.drive_utilisation.unwrap_or(1.0));
+        // A high `%util` does not show that a disk is saturated, but a low one shows that it is not,
+        // unless a control group holds the writes back.
+        let utilisation = seen.usage.drive_utilisation.filter(|_| !drive::is_held_back(run));
+        let drive_share =
+            seen.drive_share.unwrap_or(UNSEEN_DRIVE_FRACTION).min(utilisation.unwrap_or(1.0));
         let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
         let is_throttled = SPENT_QUOTA.holds(run) && seen.sustained.is_none();
         // A backlog at the disk would make its writes larger and use up its bandwidth. If that did not

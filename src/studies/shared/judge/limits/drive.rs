@@ -368,7 +368,7 @@ fn is_idle(run: &Shortfall<'_>) -> bool {
 
 /// Returns whether the writes waited above the disk, in a control group's throttle, and not in the
 /// disk itself.
-fn is_held_back(run: &Shortfall<'_>) -> bool {
+pub(super) fn is_held_back(run: &Shortfall<'_>) -> bool {
     let seen = run.seen;
     let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
     let is_drive_slower =

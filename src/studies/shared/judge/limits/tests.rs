@@ -224,8 +224,8 @@ fn the_advice_of_more_threads_keeps_the_producers() {
 
 #[test]
 fn busy_cpus_are_named_instead_of_a_drive_only_if_that_was_often_idle() {
-    for (utilisation, name) in [(0.6, "cpus"), (1.0, "drive_bandwidth")] {
-        let mut evidence = full(|seen| seen.usage.busy = Some(0.99));
+    for (utilisation, name) in [(0.05, "disk_limit"), (0.6, "cpus"), (1.0, "drive_bandwidth")] {
+        let mut evidence = full(|seen| (seen.usage.busy, seen.sync_ms) = (Some(0.99), 1.0));
         evidence.usage.drive_utilisation = Some(utilisation);
         assert_eq!(named(&evidence), (Fails, vec![name]));
     }
