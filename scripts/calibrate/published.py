@@ -16,11 +16,13 @@ from harness import Row
 ROOT = Path(__file__).resolve().parents[2]
 STORED = ROOT / "results/calibration"
 TABLES = STORED / "README.md"
-PAGES = [TABLES, ROOT / "docs/findings/calibration.md", ROOT / "docs/findings/fsync.md"]
+PAGES = [TABLES, ROOT / "docs/findings/fsync.md"]
 # The end of another generator's block must not open one.
 BLOCK = re.compile(r"^<!-- (?!end )(\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 SUMMARY = "summary"
 CPUS = "cpus"
+# The findings show the values of the part `null` under this name, without its targets.
+RAM_DISK = "ram_disk"
 HEAD = "| Condition | Truth | Reported | Target |\n|---|---|---|---|"
 
 
@@ -79,15 +81,25 @@ def summary(parts: Iterable[str]) -> list[str]:
             met, count = sum(outcomes), len(outcomes)
             missed = f": {count - met} MISSED" if met < count else ""
             cells = f"{met} of {count}{missed} | {output.seed} | {output.commit}"
-        lines.append(f"| [`{part}`](../../{TABLES.relative_to(ROOT)}#{part}) | {cells} |")
+        lines.append(f"| [`{part}`](#{part}) | {cells} |")
     return lines
+
+
+def ram_disk() -> list[str]:
+    output = load("null")
+    if not output:
+        return ["Not run."]
+    rows = (f"| {row.condition} | {row.reported} |" for row in output.rows)
+    return ["| Condition | fsync adds |\n|---|---|", *rows]
 
 
 def regenerated(page: str) -> str:
     def block(match: re.Match[str]) -> str:
-        parts = [name for name in BLOCK.findall(TABLES.read_text()) if name != CPUS]
+        parts = [name for name in BLOCK.findall(TABLES.read_text()) if name not in (CPUS, SUMMARY)]
         if match[1] == SUMMARY:
             lines = summary(parts)
+        elif match[1] == RAM_DISK:
+            lines = ram_disk()
         elif match[1] == CPUS:
             lines = [cpus({part: stored.cpu for part in parts if (stored := load(part))})]
         else:

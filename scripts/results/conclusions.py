@@ -13,18 +13,8 @@ def brokers_maximum(stream: str) -> str:
         "A survey's maximum throughput is that of ackmark's brokers, and not that of the disk. With "
         f"their default settings, they reach {targets.throughput(stream, 'default')} times the "
         "throughput of [bare replicas](docs/findings/performance.md), which only forward and store "
-        "bytes.\n"
-    )
-
-
-def beside_bare_replicas(stream: str) -> str:
-    """Returns the README's line on the tuned brokers."""
-    return (
-        f"With `preset=fast`, the brokers reach {targets.throughput(stream, 'fast')} times the maximum "
-        "throughput of [bare replicas]"
-        "(docs/findings/performance.md#how-far-are-the-brokers-from-bare-replicas)"
-        ", depending on the durability mode, with `acks=all`, no consumer, three partitions, "
-        "records of 1 KiB and batches of 256 KiB.\n"
+        f"bytes. With `preset=fast`, they reach {targets.throughput(stream, 'fast')} times that "
+        "throughput.\n"
     )
 
 

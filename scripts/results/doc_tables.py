@@ -25,10 +25,10 @@ PAGES = [
     ROOT / "docs/findings/fsync.md",
     ROOT / "docs/findings/performance.md",
     ROOT / "docs/findings/vs-kafka.md",
-    ROOT / "docs/guides/measure-a-drive.md",
+    *sorted(ROOT.glob("docs/guides/*.md")),
 ]
-# The table `null` on the page about fsync is the calibration's.
-BLOCK = re.compile(r"(?ms)^<!-- (?!null |end )([\w-]+) -->\n(.*?)^<!-- end -->$")
+# The table `ram_disk` on the page about fsync is the calibration's.
+BLOCK = re.compile(r"(?ms)^<!-- (?!ram_disk |end )([\w-]+) -->\n(.*?)^<!-- end -->$")
 MISSING = "No result is published yet.\n"
 
 # The result folders of each table, and its rows.
@@ -47,7 +47,7 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "s3": ("experiments/s3", rows.latency),
 }
 COMPARISONS = ["latency", "throughput"]
-# The output folders of each table of performance targets.
+# The output folders of each table of a benchmark.
 BENCHMARKS = {
     "grid": plan.GRID,
     "bare-replicas": (
@@ -66,17 +66,25 @@ PICTURES = {
     "isr-cost": "A long outage with and without the min-ISR gate",
 }
 EVENTS = "isr-events"
-HEADLINE = "survey-headline"
+# The README shows the survey's picture on its first screen, apart from the survey's output.
+CHART = "survey-chart"
+# The guides quote the first sentence that these published commands printed.
+OPENINGS = {"survey-opening": plan.SURVEY, "isr-cost-opening": plan.ISR_COST}
 # The README's sentences, with the folder of the output from which each is generated.
 SENTENCES: dict[str, tuple[str, Callable[[str], str | None]]] = {
     "brokers-maximum": ("experiments/stream", conclusions.brokers_maximum),
-    "fast-beside-bare-replicas": ("experiments/stream", conclusions.beside_bare_replicas),
     "fast-beside-kafka": (plan.GRID, grid.beside_kafka),
 }
-MEASURED = [EVENTS, HEADLINE, *SENTENCES]
+MEASURED = [EVENTS, CHART, *OPENINGS, *SENTENCES]
 MEASURED += [*TABLES, *COMPARISONS, *BENCHMARKS, *PICTURES]
-# The guides quote these golden files, so their wording is the program's.
-SCREENS = ["ackmark-iops"]
+# The guides quote the first paragraph of these golden files, so their wording is the program's.
+SCREENS = {
+    "ackmark-iops": "survey/ackmark-iops.txt",
+    "ackmark-hosts": "survey/ackmark-hosts.txt",
+    "capacity": "survey/capacity.txt",
+    "cluster-holds": "survey/cluster-holds.txt",
+    "report-paced": "report-paced.txt",
+}
 NAMES = [*MEASURED, *SCREENS]
 
 
@@ -116,13 +124,16 @@ def origin(output: str) -> str:
     return f"{cpu}, commit {version.partition('(')[2][:7]}"
 
 
-def benchmark_caption(outputs: dict[str, str]) -> str:
-    """Links the stored outputs, in one caption for all that share a commit and the host's state."""
+def benchmark_caption(outputs: dict[str, str], root: str = "../..") -> str:
+    """Links the stored outputs, in one caption for all that share a commit and the host's state.
+
+    `root` is the path from the page's folder to the repository's root.
+    """
     links: dict[str, list[str]] = {}
     for folder, output in outputs.items():
         # The work of the shards is counted, and not timed.
         host = "" if folder == plan.SHARDS else f" {targets.host(output)}"
-        link = f"[{Path(folder).name}](../../{PUBLISHED.relative_to(ROOT)}/{folder}/{OUTPUT})"
+        link = f"[{Path(folder).name}]({root}/{PUBLISHED.relative_to(ROOT)}/{folder}/{OUTPUT})"
         links.setdefault(f"{origin(output)}.{host}", []).append(link)
     return "\n".join(f"Output of {', '.join(own)}: {where}\n" for where, own in links.items())
 
@@ -139,38 +150,50 @@ def benchmark(name: str, results: Path) -> str | None:
     if name == "bare-replicas":
         body = conclusions.presets(text) + markdown(targets.by_preset(text))
     elif name == "grid":
-        body = grid.answer(text) + markdown(grid.table(text)) + grid.footnote(text)
+        body = grid.answer(text) + markdown(grid.table(text)) + grid.footnotes(text)
     elif name == "cpu-profile":
-        body = markdown(targets.by_kind_of_work(text))
+        return markdown(targets.by_kind_of_work(text)) + benchmark_caption(outputs, "..")
     else:
         body = markdown(targets.plain(text)) + targets.one_core(text)
     return body + benchmark_caption(outputs)
 
 
-def screen(folder: Path, paragraphs: int | None = None) -> str:
-    """What a command printed, or its first paragraphs."""
-    body = (folder / OUTPUT).read_text().split("\n", 2)[2].strip("\n")
-    text = "\n\n".join(body.split("\n\n")[:paragraphs])
-    return f"```text\n{text}\n```\n"
+def quoted(text: str) -> str:
+    body = text.strip("\n")
+    return f"```text\n{body}\n```\n"
+
+
+def printed(folder: Path) -> str:
+    """Returns what a command printed, without the two lines that name the build and the command."""
+    return (folder / OUTPUT).read_text().split("\n", 2)[2]
+
+
+def first_sentence(text: str) -> str:
+    return re.split(r"(?<=\.)\s", text, maxsplit=1)[0]
+
+
+def picture(folder: Path) -> str | None:
+    file = f"{folder.name}.png"
+    link = PUBLISHED.relative_to(ROOT) / "experiments" / folder.name / file
+    return f"![{PICTURES[folder.name]}]({link})\n" if (folder / file).exists() else None
 
 
 def verbatim(folder: Path) -> str:
-    text = f"{screen(folder)}\n{origin((folder / OUTPUT).read_text())}.\n"
-    picture = f"{folder.name}.png"
-    if (folder / picture).exists():
-        link = PUBLISHED.relative_to(ROOT) / "experiments" / folder.name / picture
-        text += f"\n![{PICTURES[folder.name]}]({link})\n"
-    return text
+    text = f"{quoted(printed(folder))}\n{origin((folder / OUTPUT).read_text())}.\n"
+    image = picture(folder)
+    return f"{text}\n{image}" if image and folder.name != Path(plan.SURVEY).name else text
 
 
 def render(name: str, results: Path) -> str | None:
     """The text of a block, or None without a result for it."""
     if name in SCREENS:
-        golden = (ROOT / f"fixtures/golden/survey/{name}.txt").read_text()
-        return f"```text\n{golden}```\n"
-    if name == HEADLINE:
-        folder = results / plan.SURVEY
-        return screen(folder, 1) if folder.exists() else None
+        golden = (ROOT / "fixtures/golden" / SCREENS[name]).read_text()
+        return quoted(golden.partition("\n\n")[0])
+    if name == CHART:
+        return picture(results / plan.SURVEY)
+    if name in OPENINGS:
+        folder = results / OPENINGS[name]
+        return quoted(first_sentence(printed(folder))) if folder.exists() else None
     if name in SENTENCES:
         step, sentence = SENTENCES[name]
         file = results / step / OUTPUT

@@ -1,4 +1,4 @@
-"""Reads the values and the targets from the stored output of a `make bench-*` comparison."""
+"""Reads the values from the stored output of a `make bench-*` comparison, without its targets."""
 
 import re
 from typing import NamedTuple
@@ -10,10 +10,11 @@ ROW = re.compile(
     r"(?P<name>.+?)  +(?:[\d.,]+ +){0,2}(?P<value>[\d.]+|-)"
     r"(?P<rounds> \((?:(?P<range>[\d.]+-[\d.]+), )?\d+ rounds?\))?"
     r"(?: +(?P<target>[<>]= \S+|[\d.]+-[\d.]+) +"
-    r"(?P<outcome>met|MISSED|undecided|not judged|not measured)(?P<detail>.*))?"
+    r"(?:met|MISSED|undecided|not judged|not measured)(?P<detail>.*))?"
 )
-# The only miss that has no value: the first preset was slower than another in every round.
+# The only miss that has no value of its own: the first preset was slower than another in every round.
 SLOWER = "  MISSED: "
+NOT_MEASURED = "not measured"
 HOST = re.compile(r"(?m)^(Calm host|DISTURBED HOST): .*")
 PRESETS = ("default", "fast")
 THROUGHPUT = "at maximum throughput, MB/s"
@@ -25,35 +26,32 @@ class Figure(NamedTuple):
     name: str
     value: str
     spread: str | None = None
-    target: str = "-"
-    outcome: str = "-"
     # The rest of the line after the outcome.
     detail: str = ""
 
+    def is_measured(self) -> bool:
+        return self.value != "-"
+
     def with_spread(self) -> str:
+        if not self.is_measured():
+            return NOT_MEASURED
         return f"{self.value} ({self.spread})" if self.spread else self.value
 
-    def judgement(self) -> dict[str, object]:
-        return {"Target": self.target, "Outcome": self.outcome}
+    def stolen(self) -> str:
+        """Returns a suffix for the row's name if the host stole CPU time during its rounds."""
+        found = re.search(r"[\d.]+ % stolen", self.detail)
+        return f" ({found[0]})" if found else ""
 
 
 def figures(output: str) -> list[Figure]:
-    """Fails on a miss in a line of an unknown form, so that no table leaves one out."""
+    """Fails on a miss in a line of an unknown form, so that no table leaves its value out."""
     found, heading = [], ""
     for line in output.splitlines():
         row = ROW.fullmatch(line)
         if row and (row["rounds"] or row["target"]):
-            figure = Figure(heading, row["name"].strip(), row["value"], row["range"])
-            if row["target"]:
-                outcome = [row["outcome"], *re.findall(r"[\d.]+ % stolen", row["detail"])]
-                figure = figure._replace(
-                    target=row["target"], outcome=", ".join(outcome), detail=row["detail"]
-                )
-            found.append(figure)
-        elif line.startswith(SLOWER):
-            load, remark = heading.partition(",")[0], line.removeprefix(SLOWER)
-            found.append(Figure(f"{load}: {remark}", "", "-", outcome="MISSED"))
-        elif "MISSED" in line:
+            name, detail = row["name"].strip(), row["detail"] or ""
+            found.append(Figure(heading, name, row["value"], row["range"], detail))
+        elif "MISSED" in line and not line.startswith(SLOWER):
             raise SystemExit(f"a benchmark's output has a miss that no table can show: {line}")
         elif not line.startswith(" "):
             heading = line
@@ -73,19 +71,18 @@ def host(output: str) -> str:
 
 def plain(output: str) -> Rows:
     for figure in figures(output):
-        yield {"Measurement": figure.name, "Result": figure.with_spread()} | figure.judgement()
+        yield {"Measurement": figure.name + figure.stolen(), "Result": figure.with_spread()}
 
 
 def by_preset(output: str) -> Rows:
-    """One row for each load and metric of `bench-stream`, whose targets apply to `fast`."""
+    """One row for each load and metric of `bench-stream`."""
     table: dict[str, dict[str, object]] = {}
     for figure in figures(output):
         load = re.sub(r" ms less .*", "", figure.heading)
         row = table.setdefault(load, {"Load and metric": load} | {f"`{p}`": "-" for p in PRESETS})
-        if figure.name:
-            row[f"`{figure.name.removeprefix('preset=')}`"] = figure.with_spread()
-        if figure.outcome != "-":
-            row |= figure.judgement()
+        row[f"`{figure.name.removeprefix('preset=')}`"] = figure.with_spread()
+        if stolen := figure.stolen():
+            row["Load and metric"] = load + stolen
     yield from table.values()
 
 

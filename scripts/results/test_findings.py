@@ -14,7 +14,6 @@ from unittest.mock import patch
 
 import conclusions
 import doc_tables
-import plan
 import targets
 from stored import OUTPUT, PUBLISHED, ROOT
 from test_results import script
@@ -39,45 +38,37 @@ def table(output: str) -> list[list[object]]:
 
 
 class Findings(unittest.TestCase):
-    def test_the_performance_page_has_every_outcome_of_the_published_benchmarks(self) -> None:
+    def test_the_performance_page_has_every_published_value_and_no_target(self) -> None:
         page = doc_tables.regenerated(ROOT / "docs/findings/performance.md", PUBLISHED)
-        # The grid has several outcomes in a row, and marks only those that are not met.
-        grid = PUBLISHED / plan.GRID / OUTPUT
-        outputs = "".join(file.read_text() for file in PUBLISHED.rglob(OUTPUT) if file != grid)
-        misses = grid.read_text().count("MISSED") if grid.exists() else 0
-        self.assertEqual(page.count("**MISSED**"), misses)
-        for outcome in "met", "MISSED", "undecided":
-            stored = re.findall(rf"(?m)(?:[<>]= |[\d.]-)[\d.]+ +{outcome}|^  {outcome}:", outputs)
-            self.assertEqual(page.count(f"| {outcome}"), len(stored), outcome)
+        outputs = "".join(file.read_text() for file in PUBLISHED.rglob(OUTPUT))
+        judged = re.findall(r"(?m)^(?!  fast / earlier).* (?:met|MISSED|undecided)\b", outputs)
+        values = re.findall(r"([\d.]+)(?: \(([\d.-]+), \d+ rounds\))? +[<>]= ", "\n".join(judged))
+        self.assertGreater(len(values), 50)
+        for value, spread in values:
+            self.assertIn(f"| {value} ({spread})" if spread else f"| {value} |", page)
+        self.assertNotRegex(page, r"MISSED|undecided|\| met|[<>]= ")
 
-    def test_a_row_has_both_presets_and_the_outcome_of_fast(self) -> None:
-        load = "fsync at maximum throughput"
+    def test_a_row_has_both_presets_and_the_stolen_time(self) -> None:
+        load = "fsync at maximum throughput, MB/s"
         self.assertEqual(
             table(stream_output([80, 95, 92], [50, 40, 60], stolen_percent=7))[0],
-            [
-                f"{load}, MB/s",
-                "0.50 (0.40-0.60)",
-                "0.92 (0.80-0.95)",
-                ">= 0.9",
-                "undecided, 7 % stolen",
-            ],
+            [f"{load} (7 % stolen)", "0.50 (0.40-0.60)", "0.92 (0.80-0.95)"],
         )
         self.assertEqual(
             table(stream_output([95], [50], stolen_percent=30))[0],
-            [f"{load}, MB/s", "0.50", "0.95", ">= 0.9", "not judged, 30 % stolen"],
+            [f"{load} (30 % stolen)", "0.50", "0.95"],
         )
 
-    def test_a_miss_without_a_value_has_a_row_and_an_unknown_one_is_an_error(self) -> None:
-        remark = "fsync at maximum throughput: preset=fast was slower than preset=default"
-        last = table(stream_output([95], [99]))[-1]
-        self.assertEqual(last, [f"{remark} in every round", "-", "-", "-", "MISSED"])
+    def test_a_miss_without_a_value_has_no_row_and_an_unknown_one_is_an_error(self) -> None:
+        output = stream_output([95], [99])
+        self.assertIn(targets.SLOWER, output)
+        self.assertEqual([row[1:] for row in table(output)], [["0.99", "0.95"], ["1.00", "1.00"]])
         with self.assertRaisesRegex(SystemExit, "a new kind"):
             targets.figures("a new kind of row: MISSED\n")
 
     def test_a_storage_figure_that_was_not_measured_has_a_row(self) -> None:
         line = str(script("bench_storage.py")["Figure"]("p99", "too few samples", 3))
-        expected = {"Measurement": "p99", "Result": "-", "Target": "<= 3", "Outcome": "not measured"}
-        self.assertEqual(list(targets.plain(line)), [expected])
+        self.assertEqual(list(targets.plain(line)), [{"Measurement": "p99", "Result": "not measured"}])
 
     def test_the_caption_says_whether_the_host_was_calm(self) -> None:
         rounds = script("rounds.py")["Rounds"](0, None)
@@ -110,7 +101,7 @@ class Findings(unittest.TestCase):
     def test_the_conclusions_follow_the_values(self) -> None:
         output = stream_output([95], [50]) + stream_output([1_100], [900])
         self.assertIn("reach 0.50 to 9.00 times", conclusions.brokers_maximum(output))
-        self.assertIn("reach 0.95 to 11.00 times", conclusions.beside_bare_replicas(output))
+        self.assertIn("reach 0.95 to 11.00 times", conclusions.brokers_maximum(output))
         self.assertIn("`preset=fast`, they reach 0.95 to 11.00 times", conclusions.presets(output))
         ratios = [("ack p50", "10.5 (9 to 12)"), ("ack p50", "0.80 (0.7 to 0.9)")]
         ratios += [("ack p99", "35.5 (20 to 63)"), ("records/s", "Kafka saturated")]

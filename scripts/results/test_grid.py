@@ -83,14 +83,37 @@ class Grid(unittest.TestCase):
         self.assertNotIn(sys.executable, output)
         page = self.page("docs/findings/performance.md")
         self.assertIn("`fast` reaches 1.25 to 2.00 times the maximum throughput of ackmark's", page)
-        self.assertIn("It misses 0 of 32 measured targets.\n", page)
-        self.assertIn("| Over Kafka | Over b564ec2e | Over disk |\n", page)
-        self.assertIn(f"| `{CACHED}` | 400 | 2.00 (2.00-2.00) | 4.00 (4.00-4.00) | - | - |\n", page)
+        self.assertIn("| Over best other | Over Kafka | Over disk |\n", page)
+        self.assertIn(f"| `{CACHED}` | 400 | 2.00 (2.00-2.00) | 4.00 (4.00-4.00) | - |\n", page)
+        self.assertIn(f"| `{EMULATED}` | 400 | 1.25 (1.25-1.25) | - | 9.60 (9.60-9.60) |\n", page)
+        self.assertIn("\n*Over disk* is", page)
         self.assertRegex(
             self.page("README.md"),
-            r"4\.00 times Kafka's .*12 shapes.* 3 to 500 partitions, records of 100 to 1024 B "
+            r"12 shapes.* 3 to 500 partitions, records of 100 to 1024 B "
             r"and batches of 16 to 256 KiB\.\n",
         )
+
+    def test_the_readme_separates_the_page_cache_from_the_synced_modes(self) -> None:
+        def stub(shape: str, side: str, _: int) -> Any:
+            return {(MANY, "Kafka"): 16, (CACHED, "Kafka"): 320}.get((shape, side))
+
+        self.run_grid(stub)
+        readme = self.page("README.md")
+        self.assertIn("In the page cache, `fast` reaches 1.25 to 4.00 times", readme)
+        self.assertIn("In the synced modes, `fast` reaches 4.00 to 25.00 times", readme)
+        self.assertIn("That preset reaches about 2.0 to 12 times", readme)
+        self.run_grid(stub, "--only", CACHED)
+        self.assertNotIn("In the synced modes", self.page("README.md"))
+
+    def test_the_docs_are_the_same_without_an_earlier_build(self) -> None:
+        def pages(has_earlier: bool) -> list[str]:
+            _, output = self.run_grid(lambda *_: None)
+            self.assertEqual("fast / earlier" in output, has_earlier)
+            return [self.page("README.md"), self.page("docs/findings/performance.md")]
+
+        expected = pages(True)
+        del os.environ["ACKMARK_OLD"]
+        self.assertEqual(pages(False), expected)
 
     def test_all_sides_run_equally_long_and_outlast_the_deferred_writes(self) -> None:
         def times(name: str) -> set[tuple[str, str]]:
@@ -110,14 +133,11 @@ class Grid(unittest.TestCase):
 
         status, output = self.run_grid(stub, "--only", MANY)
         self.assertEqual(status, 1)
-        self.assertEqual(
-            self.row(output, MANY),
-            ["400", "1.25 (1.25-1.25)", "2.67 (2.00-4.00) undecided", "1.60 (1.60-1.60) **MISSED**"],
-        )
-        self.assertIn("misses 1 of 3 measured", grid.answer(output))
+        self.assertEqual(self.row(output, MANY), ["400", "1.25 (1.25-1.25)", "2.67 (2.00-4.00)"])
+        self.assertRegex(output, r"fast / Kafka .* undecided\n  fast / earlier +1\.60 .* MISSED\n")
 
     def test_an_emulated_shape_is_judged_by_the_bandwidth_of_its_disk_and_needs_no_kafka(self) -> None:
-        for rate, status, judged in (40, 0, "0.96 (0.96-0.96)"), (20, 1, "0.48 (0.48-0.48) **MISSED**"):
+        for rate, status, judged in (40, 0, "0.96 (0.96-0.96)"), (20, 1, "0.48 (0.48-0.48)"):
 
             def stub(*_: object, rate: int = rate) -> int:
                 return rate
@@ -169,9 +189,9 @@ class Grid(unittest.TestCase):
         status, output = self.run_grid(stub)
         self.assertEqual((status, self.runs[MANY, "Kafka"]), (1, 2))
         self.assertIn("  Kafka failed: no broker: see PATH, at 5 MB/s\n", output.split(MANY)[1])
-        expected = ["400", "not measured", "not measured", "2.50 (2.50-2.50)"]
+        expected = ["400", "not measured", "not measured"]
         self.assertEqual(self.row(output, MANY), expected)
-        self.assertIn("0 of 30 measured targets. Failed runs left 2", grid.answer(output))
+        self.assertIn("Failed runs left 2 of", grid.answer(output))
         self.assertIn("[11 shapes", self.page("README.md"))
 
     def test_a_failure_of_fast_ends_its_shape_and_a_grid_without_a_ratio_fails(self) -> None:
@@ -181,7 +201,7 @@ class Grid(unittest.TestCase):
 
         status, output = self.run_grid(stub)
         self.assertEqual((status, self.runs[MANY, "Kafka"]), (1, 0))
-        self.assertEqual(self.row(output, MANY), ["-", *["not measured"] * 3])
+        self.assertEqual(self.row(output, MANY), ["-", *["not measured"] * 2])
         self.assertEqual(self.run_grid(stub, "--only", MANY)[0], 3)
 
     def test_a_cold_kafka_is_named_and_can_only_cause_a_miss(self) -> None:
@@ -192,21 +212,10 @@ class Grid(unittest.TestCase):
         _, output = self.run_grid(stub, "--only", MANY, CACHED)
         self.assertIn("not judged: Kafka had not warmed up\n", output)
         self.assertEqual(self.row(output, CACHED)[2], "4.00 (4.00-4.00)†")
-        self.assertEqual(self.row(output, MANY)[2], "2.00 (2.00-2.00)† **MISSED**")
+        self.assertEqual(self.row(output, MANY)[2], "2.00 (2.00-2.00)†")
+        self.assertIn("MISSED: Kafka had not warmed up\n", output)
         self.assertIn("\n† Kafka had not warmed up", self.page("docs/findings/performance.md"))
         self.assertIn("In 2 of those shapes, Kafka did not", self.page("README.md"))
-
-    def test_the_section_stays_short_if_every_ratio_is_marked(self) -> None:
-        def stub(shape: str, side: str, _: int) -> Any:
-            if (shape, side) == (MANY, "earlier"):
-                raise RunFailed("no space")
-            return 10 if side == "fast" else 200
-
-        self.warms_up.return_value = False
-        self.run_grid(stub)
-        section = self.page("docs/findings/performance.md").split("\n## ")[1]
-        self.assertEqual(section.count("**MISSED**"), 31)
-        self.assertLess(len(f"## {section}".split()), 450)
 
     def run_kafka(self, status: int, stderr: str, read: int | None) -> Any:
         """Runs a mock of ackmark, which stores a result unless `read` is None."""

@@ -179,15 +179,19 @@ class Results(unittest.TestCase):
         (folder / "survey.png").touch()
         readme = doc_tables.regenerated(ROOT / "README.md", self.folder)
         self.assertIn("```text\n  a\nb\n```\n\nA CPU, commit 0123456.\n", readme)
-        self.assertIn("](results/published/experiments/survey/survey.png)", readme)
+        picture = "](results/published/experiments/survey/survey.png)"
+        self.assertEqual([part.count(picture) for part in readme.split("\n## ", 1)], [1, 0])
 
-    def test_the_page_on_fsync_quotes_the_headline_of_the_readmes_survey(self) -> None:
-        folder = self.folder / plan.SURVEY
+    def test_a_guide_quotes_the_first_sentence_of_a_published_output(self) -> None:
+        folder = self.folder / plan.ISR_COST
         folder.mkdir(parents=True)
-        (folder / OUTPUT).write_text("ackmark\n$ it\n\nfsync adds\n7 years.\n\nthe table\n")
+        (folder / OUTPUT).write_text("ackmark\n$ it\nReaders wait\n8.4 s. Writers do not.\n")
+        page = doc_tables.regenerated(ROOT / "docs/guides/min-isr-cost.md", self.folder)
+        self.assertIn("```text\nReaders wait\n8.4 s.\n```\n", page)
+
+    def test_the_calibrations_table_on_the_page_on_fsync_is_left_alone(self) -> None:
         page = doc_tables.regenerated(ROOT / "docs/findings/fsync.md", self.folder)
-        self.assertIn("```text\nfsync adds\n7 years.\n```\n", page)
-        self.assertIn("<!-- null -->", page)
+        self.assertIn("<!-- ram_disk -->\n| Condition |", page)
 
     def test_the_pictures_chart_is_found_on_a_surveys_page(self) -> None:
         survey = ROOT / "fixtures/releases/be93aa37/verdicts/survey/stored"
