@@ -76,7 +76,7 @@ mod tests {
     fn the_reference_lists_every_key() {
         let mut page = "# Producer keys\n\nThis page lists what a verdict does with each key of \
             [a producer's configuration](producers.md). The client's default follows each key in \
-            parentheses. The page is generated from `src/config/setup/keys`.\n"
+            parentheses.\n"
             .to_owned();
         for (_, client) in Client::ALL {
             page += &format!("\n## {}\n", client.label());
