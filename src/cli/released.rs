@@ -14,8 +14,8 @@ fn parse(line: &str) -> Result<Arguments, clap::Error> {
 
 #[test]
 fn every_released_command_line_is_accepted() {
-    let lines = std::fs::read_to_string("fixtures/releases/b564ec2e/command-lines.txt").unwrap();
-    assert_eq!(lines.lines().count(), 40);
+    let lines = std::fs::read_to_string("fixtures/releases/27354fc8/command-lines.txt").unwrap();
+    assert_eq!(lines.lines().count(), 46);
     for line in lines.lines() {
         parse(line).unwrap_or_else(|error| panic!("ackmark {line}\n{error}"));
     }

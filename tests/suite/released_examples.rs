@@ -1,13 +1,13 @@
 //! Compiles and runs the example programs exactly as the last release's documentation showed them.
 
 #[expect(dead_code, reason = "the test calls `run`, not `main`")]
-#[path = "../../fixtures/releases/b564ec2e/examples/compare_results.rs"]
+#[path = "../../fixtures/releases/27354fc8/examples/compare_results.rs"]
 mod compare_results;
 #[expect(dead_code, reason = "the test calls `run`, not `main`")]
-#[path = "../../fixtures/releases/b564ec2e/examples/run_workload.rs"]
+#[path = "../../fixtures/releases/27354fc8/examples/run_workload.rs"]
 mod run_workload;
 #[expect(dead_code, reason = "the test calls `run`, not `main`")]
-#[path = "../../fixtures/releases/b564ec2e/examples/step_partition.rs"]
+#[path = "../../fixtures/releases/27354fc8/examples/step_partition.rs"]
 mod step_partition;
 
 #[test]
@@ -21,7 +21,7 @@ fn the_workload_example_measures_two_cells() {
 
 #[test]
 fn the_comparison_example_compares_the_released_result() {
-    let (stored, mut out) = ("fixtures/releases/b564ec2e/result.json.gz", Vec::new());
+    let (stored, mut out) = ("fixtures/releases/27354fc8/result.json.gz", Vec::new());
     compare_results::run(stored, stored, &mut out).unwrap();
     assert!(String::from_utf8(out).unwrap().contains("page-cache"));
 }

@@ -20,12 +20,12 @@ use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_
 use crate::ports::HeldPorts;
 use crate::runs::Run;
 
-const RELEASES: [&str; 11] = [
+const RELEASES: [&str; 12] = [
     "1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8", "656da782",
-    "2afb42f6", "4a7a1b85", "b564ec2e",
+    "2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8",
 ];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 9] = [
+const WITH_STORAGE: [(&str, i64); 10] = [
     ("ce0d03a", 905),
     ("be93aa37", 1805),
     ("5c88aec4", 1805),
@@ -35,21 +35,24 @@ const WITH_STORAGE: [(&str, i64); 9] = [
     ("2afb42f6", 1805),
     ("4a7a1b85", 1805),
     ("b564ec2e", 1805),
+    ("27354fc8", 1805),
 ];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 7] =
-    ["5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e"];
+const WITH_FAST: [&str; 8] = [
+    "5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8",
+];
 /// Those with verdicts on Apache Kafka.
-const WITH_KAFKA: [&str; 6] =
-    ["e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e"];
+const WITH_KAFKA: [&str; 7] =
+    ["e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8"];
 /// Those with capacities and with verdicts that read a producer's file.
-const WITH_CAPACITIES: [&str; 5] = ["f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e"];
+const WITH_CAPACITIES: [&str; 6] =
+    ["f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8"];
 /// Those that mark a log which has missed a rebuild of the controllers.
-const WITH_SUPERSEDED_LOGS: [&str; 3] = ["2afb42f6", "4a7a1b85", "b564ec2e"];
+const WITH_SUPERSEDED_LOGS: [&str; 4] = ["2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8"];
 /// Those with `drive --share`.
-const WITH_SHARES: [&str; 3] = ["2afb42f6", "4a7a1b85", "b564ec2e"];
+const WITH_SHARES: [&str; 4] = ["2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8"];
 /// Those with `ackmark isr-cost`.
-const WITH_ISR_COST: [&str; 2] = ["4a7a1b85", "b564ec2e"];
+const WITH_ISR_COST: [&str; 3] = ["4a7a1b85", "b564ec2e", "27354fc8"];
 /// Record counts, as in `scripts/releases/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -486,7 +489,9 @@ fn a_newer_format_is_refused_by_name_and_nothing_is_changed() {
         (METADATA_LOG, segment, &control[..], "control record version 99"),
         (METADATA_LOG, segment, &record[..], "metadata record of type 2, version 99"),
     ];
-    for release in RELEASES {
+    // The refusal precedes any migration, so the oldest and the newest release stand for the rest.
+    let step = if std::env::var_os("TEST_LONG").is_some() { 1 } else { RELEASES.len() - 1 };
+    for release in RELEASES.into_iter().step_by(step) {
         for (directory, file, bytes, expected) in cases {
             let folder = unpack(release, "stopped-1");
             fs::write(folder.path().join(directory).join(file), bytes).unwrap();

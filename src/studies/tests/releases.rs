@@ -152,10 +152,13 @@ fn shares_and_the_verdicts_of_their_release_keep_their_outcomes() {
         ("cluster-verdicts", 0),
         ("capacities", 1),
     ] {
-        for release in ["2afb42f6", "4a7a1b85", "b564ec2e"] {
+        for release in ["2afb42f6", "4a7a1b85", "b564ec2e", "27354fc8"] {
             let (then, now) = summaries(release, name);
-            // Only this run on a cluster had enough samples for a p99.
-            let count = count + usize::from((release, name) == ("b564ec2e", "cluster-verdicts"));
+            // Whether a run had enough samples for a p99 differs between the recordings.
+            let count = match (release, name) {
+                ("b564ec2e", "cluster-verdicts") | ("27354fc8", "kafka-verdicts") => 1,
+                _ => count,
+            };
             assert_same_figures(&then, &now, count);
             assert_same_outcomes(&then["verdict"], &now["verdict"]);
         }
