@@ -1,8 +1,9 @@
-//! Replaces the checkpoints and indexes of a recycling log without freeing their blocks. On a file
-//! system mounted with `discard`, even one freed block holds up the drive.
+//! Replaces the checkpoints and indexes of an open log.
 //!
-//! A checkpoint has a spare, which is overwritten and then exchanges its name with it. An index
-//! overwrites that of an expired segment. Spares have temporary names, so recovery removes them.
+//! A recycling log does so without freeing their blocks, because on a file system mounted with
+//! `discard`, even one freed block holds up the drive. Its checkpoints each have a spare, which is
+//! overwritten and then exchanges its name with the checkpoint. An index overwrites that of an
+//! expired segment. Spares have temporary names, so recovery removes them.
 //!
 //! A block is still freed if the new version is at least a block shorter, if the file system cannot
 //! exchange two names (RENAME_EXCHANGE), or if more than one sector is replaced without a sync.
@@ -16,8 +17,9 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::{device, reserve, space};
-use crate::cluster::storage::format::checkpoint;
+use crate::cluster::storage::format::checkpoint::{self, TEMPORARY_SUFFIX};
 use crate::cluster::storage::segment::remove_if_there;
+use crate::runtime::engine::helper::start_write_back;
 
 pub(in crate::cluster::storage) const SPARE_SUFFIX: &str = ".spare.tmp";
 
@@ -25,6 +27,62 @@ pub(in crate::cluster::storage) const SPARE_SUFFIX: &str = ".spare.tmp";
 const SECTOR_BYTES: usize = 512;
 
 type Exchange = fn(&Path, &Path) -> io::Result<()>;
+
+/// The new version of a file, under a temporary name.
+///
+/// On ext4, a sync of new blocks commits the file system's journal, and every buffered append waits
+/// for that commit to update its file's modification time. Replacements that are all begun before
+/// any file is synced share one commit.
+#[derive(Debug)]
+#[must_use]
+pub(super) struct Replacement {
+    path: PathBuf,
+    temporary: PathBuf,
+    bytes: Vec<u8>,
+    exchange: Option<Exchange>,
+    /// Whether the temporary file has the bytes. It is closed meanwhile, to spare descriptors.
+    is_written: bool,
+}
+
+impl Replacement {
+    fn new(path: &Path, temporary: PathBuf, bytes: Vec<u8>, exchange: Option<Exchange>) -> Self {
+        Replacement { path: path.to_owned(), temporary, bytes, exchange, is_written: false }
+    }
+
+    /// Writes the temporary file and starts its write-back. After a failure, [`Self::finish`] tries
+    /// again and reports the error.
+    pub(super) fn begin(self) -> Replacement {
+        let written = overwrite(&self.temporary, &self.bytes);
+        let started = written.map(|file| start_write_back(&file, self.bytes.len() as u64));
+        Replacement { is_written: started.is_ok(), ..self }
+    }
+
+    /// Syncs the new version and gives it the file's name, which is durable once the directory is
+    /// synced.
+    pub(super) fn finish(self) -> Result<(), StorageError> {
+        self.finish_with(device::sync_data)
+    }
+
+    fn finish_with(self, sync: fn(&File) -> io::Result<()>) -> Result<(), StorageError> {
+        let Replacement { path, temporary, bytes, exchange, mut is_written } = self;
+        let write = || {
+            sync(&match std::mem::take(&mut is_written) {
+                true => OpenOptions::new().write(true).open(&temporary)?,
+                false => overwrite(&temporary, &bytes)?,
+            })?;
+            // The exchange fails for the file's first version, or if the file system does not
+            // support it.
+            match exchange.map(|exchange| exchange(&temporary, &path)) {
+                Some(Ok(())) => Ok(()),
+                _ => fs::rename(&temporary, &path),
+            }
+        };
+        reserve::with_space(&path, space::is_full, write)
+            // The space of a partial file is freed if possible, and otherwise by the next recovery.
+            .inspect_err(|_| drop(fs::remove_file(&temporary)))
+            .map_err(StorageError::io("replace the checkpoint", &temporary))
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct SmallFiles {
@@ -43,14 +101,17 @@ impl SmallFiles {
         SmallFiles { exchange, checkpoints: Vec::new(), indexes: Vec::new() }
     }
 
-    /// Replaces the file at `path` like [`checkpoint::replace`]. A log that recycles its files
-    /// overwrites a spare file and exchanges the two names. The directory must be synced before
-    /// `path` is replaced again: until then, a power loss can undo the exchange.
-    pub(super) fn replace(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
-        match self.exchange {
-            Some(exchange) => self.replace_by_spare(path, bytes, device::sync_data, exchange),
-            None => checkpoint::replace(path, bytes),
+    /// Returns the replacement of the checkpoint at `path` with `bytes`. The directory must be synced
+    /// before the next replacement of `path` begins: until then, a power loss can undo an exchange.
+    pub(super) fn checkpoint(&mut self, path: &Path, bytes: Vec<u8>) -> Replacement {
+        if self.exchange.is_none() {
+            return Replacement::new(path, with_suffix(path, TEMPORARY_SUFFIX), bytes, None);
         }
+        let spare = with_suffix(path, SPARE_SUFFIX);
+        if !self.checkpoints.contains(&spare) {
+            self.checkpoints.push(spare.clone());
+        }
+        Replacement::new(path, spare, bytes, self.exchange)
     }
 
     /// Replaces the file at `path` like [`checkpoint::replace_unsynced`]. Contents longer than a
@@ -63,39 +124,16 @@ impl SmallFiles {
         let is_long = |path: &Path| {
             fs::metadata(path).is_ok_and(|metadata| metadata.len() > SECTOR_BYTES as u64)
         };
-        match self.exchange {
-            Some(exchange) if bytes.len() <= SECTOR_BYTES && !is_long(path) => {
-                self.replace_by_spare(path, bytes, |_| Ok(()), exchange)
-            }
-            _ => checkpoint::replace_unsynced(path, bytes),
+        if self.exchange.is_some() && bytes.len() <= SECTOR_BYTES && !is_long(path) {
+            return self.checkpoint(path, bytes.to_vec()).finish_with(|_| Ok(()));
         }
-    }
-
-    fn replace_by_spare(
-        &mut self,
-        path: &Path,
-        bytes: &[u8],
-        sync: fn(&File) -> io::Result<()>,
-        exchange: Exchange,
-    ) -> Result<(), StorageError> {
-        let spare = spare_path(path);
-        if !self.checkpoints.contains(&spare) {
-            self.checkpoints.push(spare.clone());
-        }
-        let write = || {
-            sync(&overwrite(&spare, bytes)?)?;
-            // The exchange fails for the file's first version, or if the file system does not
-            // support it.
-            exchange(&spare, path).or_else(|_| fs::rename(&spare, path))
-        };
-        reserve::with_space(path, space::is_full, write)
-            .map_err(StorageError::io("replace the checkpoint", &spare))
+        checkpoint::replace_unsynced(path, bytes)
     }
 
     /// Keeps the index file of a recycled segment under a temporary name for reuse, or removes it
     /// if it cannot be renamed.
     pub(super) fn retire_index(&mut self, path: &Path) -> Result<(), StorageError> {
-        let spare = spare_path(path);
+        let spare = with_suffix(path, SPARE_SUFFIX);
         if fs::rename(path, &spare).is_err() {
             return remove_if_there(path);
         }
@@ -103,16 +141,11 @@ impl SmallFiles {
         Ok(())
     }
 
-    /// Stores an index like [`checkpoint::replace`], reusing the file of an expired segment's index
-    /// if there is one.
-    pub(super) fn store_index(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
-        let Some(spare) = self.indexes.pop() else { return checkpoint::replace(path, bytes) };
-        let write = || {
-            device::sync_data(&overwrite(&spare, bytes)?)?;
-            fs::rename(&spare, path)
-        };
-        reserve::with_space(path, space::is_full, write)
-            .map_err(StorageError::io("replace the checkpoint", &spare))
+    /// Returns the replacement of the index at `path` with `bytes`, which reuses the file of an
+    /// expired segment's index if there is one.
+    pub(super) fn index(&mut self, path: &Path, bytes: Vec<u8>) -> Replacement {
+        let temporary = self.indexes.pop().unwrap_or_else(|| with_suffix(path, TEMPORARY_SUFFIX));
+        Replacement::new(path, temporary, bytes, None)
     }
 
     pub(super) fn remove_spares(&mut self) -> Result<(), StorageError> {
@@ -121,9 +154,9 @@ impl SmallFiles {
     }
 }
 
-fn spare_path(path: &Path) -> PathBuf {
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
-    name.push(SPARE_SUFFIX);
+    name.push(suffix);
     name.into()
 }
 
@@ -147,6 +180,10 @@ mod tests {
 
     type Replace = fn(&mut SmallFiles, &Path, &[u8]) -> Result<(), StorageError>;
 
+    fn replace(files: &mut SmallFiles, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+        files.checkpoint(path, bytes.to_vec()).begin().finish()
+    }
+
     /// Replaces one file repeatedly with contents of the given `lengths`, and returns how many
     /// times that freed a file instead of reusing it.
     fn freed(mut files: SmallFiles, replace: Replace, lengths: &[usize]) -> usize {
@@ -167,10 +204,22 @@ mod tests {
     #[test]
     fn a_checkpoint_frees_no_file_where_names_can_be_exchanged_and_works_elsewhere() {
         let lengths = [900, 10, 700, 20];
-        assert_eq!(freed(SmallFiles::new(true), SmallFiles::replace, &lengths), 0);
+        assert_eq!(freed(SmallFiles::new(true), replace, &lengths), 0);
         let refuse: Exchange = |_, _| Err(io::Error::from_raw_os_error(libc::EINVAL));
         let refusing = SmallFiles { exchange: Some(refuse), ..SmallFiles::new(true) };
-        assert_eq!(freed(refusing, SmallFiles::replace, &lengths), 3);
+        assert_eq!(freed(refusing, replace, &lengths), 3);
+    }
+
+    #[test]
+    fn a_replacement_that_could_not_begin_is_written_when_it_finishes() {
+        let (root, mut files) = (tempfile::tempdir().unwrap(), SmallFiles::new(false));
+        let (directory, bytes) = (root.path().join("log"), b"1".to_vec());
+        let path = directory.join("state");
+        assert!(files.checkpoint(&path, bytes.clone()).begin().finish().is_err());
+        let begun = files.checkpoint(&path, bytes.clone()).begin();
+        fs::create_dir(directory).unwrap();
+        begun.finish().unwrap();
+        assert_eq!(fs::read(path).unwrap(), bytes);
     }
 
     #[test]
@@ -183,10 +232,10 @@ mod tests {
     fn a_checkpoint_that_a_backup_links_to_is_not_overwritten() {
         let (directory, mut files) = (tempfile::tempdir().unwrap(), SmallFiles::new(true));
         let [path, backup] = ["state", "backup"].map(|name| directory.path().join(name));
-        files.replace(&path, b"1").unwrap();
+        replace(&mut files, &path, b"1").unwrap();
         fs::hard_link(&path, &backup).unwrap();
-        files.replace(&path, b"2").unwrap();
-        files.replace(&path, b"3").unwrap();
+        replace(&mut files, &path, b"2").unwrap();
+        replace(&mut files, &path, b"3").unwrap();
         assert_eq!([path, backup].map(|path| fs::read(path).unwrap()), [b"3", b"1"]);
     }
 }

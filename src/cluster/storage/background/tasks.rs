@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::queue::Executor;
 use super::reclaim::Reclaimer;
 use super::recycle::{SPARES_MAX, Spare};
-use super::small_files::SmallFiles;
+use super::small_files::{Replacement, SmallFiles};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::allocation::{SegmentSpec, release_reservation};
 use crate::cluster::storage::disk::device;
@@ -443,31 +443,54 @@ impl LogFiles {
             (true, None) => Ok(()),
         };
         trimmed.map_err(StorageError::io("trim the segment", &path))?;
-        sync(&file, &path)?;
-        self.writing.take_if(|(open, _)| *open == seal.segment);
         let Seal { end_offset, end_position, largest_timestamp_ms, .. } = *seal;
         let index = seal.index.encode(end_offset, end_position, largest_timestamp_ms);
-        self.small_files.store_index(&index_path(&path), &index)?;
-        checkpoint::store_epochs(&self.directory, &seal.epochs)?;
-        self.store_checkpoint(producer_state::FILE, &producer_state::text(&seal.producers))?;
-        self.store_recovery_point(end_offset)
+        // The producer state's spare file may still be the state itself on the device.
+        if self.unsynced_start.is_some() {
+            self.sync_names()?;
+        }
+        let [index, producers, recovery_point] = [
+            self.small_files.index(&index_path(&path), index),
+            self.checkpoint(producer_state::FILE, producer_state::text(&seal.producers)),
+            self.checkpoint(RECOVERY_POINT_FILE, checkpoint::recovery_point_text(end_offset)),
+        ]
+        .map(Replacement::begin);
+        sync(&file, &path)?;
+        self.writing.take_if(|(open, _)| *open == seal.segment);
+        // The three names share one sync of the directory, because recovery rebuilds a missing index
+        // and an outdated producer state. It trusts the epochs below the recovery point, however.
+        if checkpoint::store_epochs(&self.directory, &seal.epochs)? || self.has_unsynced_names {
+            self.sync_names()?;
+        }
+        index.finish()?;
+        producers.finish()?;
+        self.finish_recovery_point(recovery_point, end_offset)
     }
 
-    /// Replaces the file `name` durably.
-    fn store_checkpoint(&mut self, name: &str, text: &str) -> Result<(), StorageError> {
-        self.small_files.replace(&self.directory.join(name), text.as_bytes())?;
-        self.sync_names()
+    fn checkpoint(&mut self, name: &str, text: String) -> Replacement {
+        self.small_files.checkpoint(&self.directory.join(name), text.into_bytes())
     }
 
     pub(in crate::cluster::storage) fn store_recovery_point(
         &mut self,
         offset: Offset,
     ) -> Result<(), StorageError> {
+        let text = checkpoint::recovery_point_text(offset);
+        let replacement = self.checkpoint(RECOVERY_POINT_FILE, text);
+        self.finish_recovery_point(replacement, offset)
+    }
+
+    fn finish_recovery_point(
+        &mut self,
+        replacement: Replacement,
+        offset: Offset,
+    ) -> Result<(), StorageError> {
         if let Some(start) = self.unsynced_start.take() {
             self.sync_names()?;
             log_start::store(&self.directory, start)?;
         }
-        self.store_checkpoint(RECOVERY_POINT_FILE, &checkpoint::recovery_point_text(offset))?;
+        replacement.finish()?;
+        self.sync_names()?;
         self.recovery_point = offset;
         Ok(())
     }
@@ -515,7 +538,8 @@ impl LogFiles {
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
         self.sync_written(unsealed)?;
-        self.store_checkpoint(log_start::FILE, &start.text())
+        self.checkpoint(log_start::FILE, start.text()).finish()?;
+        self.sync_names()
     }
 
     /// Stores the log start without a sync. Expired segments are dropped without ever being synced

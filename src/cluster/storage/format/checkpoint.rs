@@ -133,11 +133,11 @@ pub(in crate::cluster::storage) fn load_topic(
     Ok(load_metadata(directory)?.map(|(topic_id, _)| topic_id))
 }
 
-/// Writes `leader-epoch-checkpoint`.
+/// Writes `leader-epoch-checkpoint`, and returns whether it has changed.
 pub(in crate::cluster::storage) fn store_epochs(
     directory: &Path,
     epochs: &[(LeaderEpoch, Offset)],
-) -> Result<(), StorageError> {
+) -> Result<bool, StorageError> {
     let mut text = format!("0\n{}\n", epochs.len());
     for (epoch, start_offset) in epochs {
         text.push_str(&format!("{epoch} {start_offset}\n"));
@@ -146,9 +146,9 @@ pub(in crate::cluster::storage) fn store_epochs(
     // Skip the write if nothing has changed. Epochs seldom change between two rolls, and every sync
     // delays appends.
     if fs::read(&path).is_ok_and(|stored| stored == text.as_bytes()) {
-        return Ok(());
+        return Ok(false);
     }
-    replace(&path, text.as_bytes())
+    replace(&path, text.as_bytes()).map(|()| true)
 }
 
 /// Reads `leader-epoch-checkpoint`; empty if there is none.

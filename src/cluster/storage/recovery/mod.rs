@@ -11,6 +11,7 @@ pub(super) mod lone_epoch;
 pub(super) mod rest;
 pub(super) mod stored_files;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -192,10 +193,12 @@ struct Files {
 }
 
 impl Files {
-    /// Lists the files in `directory`, and removes the temporary files and expired segments that a
-    /// crash left.
+    /// Lists the files in `directory`, and removes the temporary files, expired segments and
+    /// indexes without a segment that a crash left. Such an index could pass for that of a later
+    /// segment with the same offsets.
     fn list(directory: &Path, first_segment: Offset) -> Result<Files, StorageError> {
         let mut files = Files::default();
+        let mut indexes = Vec::new();
         for name in list_names(directory)? {
             let path = directory.join(&name);
             match base_offset_of(&name) {
@@ -203,8 +206,14 @@ impl Files {
                 Some(base_offset) => files.base_offsets.push(base_offset),
                 None if name.ends_with(PREPARED_SUFFIX) => files.prepared.push(path),
                 None if name.ends_with(TEMPORARY_SUFFIX) => remove_if_there(&path)?,
+                None if index_path(&path) == path => indexes.push(path),
                 None => files.was_closed |= name == CLEAN_SHUTDOWN_FILE,
             }
+        }
+        let index_of = |base_offset: &Offset| index_path(&segment_path(directory, *base_offset));
+        let used: BTreeSet<_> = files.base_offsets.iter().map(index_of).collect();
+        for orphan in indexes.iter().filter(|index| !used.contains(*index)) {
+            remove_if_there(orphan)?;
         }
         Ok(files)
     }

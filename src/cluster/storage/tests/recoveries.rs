@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt;
 use crate::kafka::types::{DurabilityMode, Offset};
 
 use super::super::Recovery;
+use super::super::segment::{index_path, segment_path};
 use super::bench::{Bench, MODES, config};
 
 /// Returns a log of ten durable batches, each in its own commit group.
@@ -46,6 +47,20 @@ fn recover_to(bench: &mut Bench, kept: usize) -> Recovery {
     assert_eq!((again.truncated_bytes, again.hole), (0, false), "{again:?}");
     bench.check_content();
     recovery
+}
+
+#[test]
+fn only_an_index_without_a_segment_is_removed() {
+    let Some(mut bench) = ten_batches(DurabilityMode::PageCache) else { return };
+    let directory = bench.log.directory().to_owned();
+    let orphan = index_path(&segment_path(&directory, Offset(900)));
+    let other = directory.join("notes");
+    for path in [&orphan, &other] {
+        std::fs::write(path, "old").expect("written");
+    }
+    bench.reopen(bench.config);
+    assert!(!orphan.exists() && other.exists());
+    bench.check_content();
 }
 
 #[test]
