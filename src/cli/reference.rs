@@ -6,7 +6,7 @@ fn the_reference_lists_every_command() {
     let help: String =
         help.to_string().lines().map(|line| line.trim_end().to_owned() + "\n").collect();
     let page = format!(
-        "# Commands\n\nThis is the output of `ackmark --help`. Each command's arguments, flags and \
+        "# Commands\n\nThis page is generated from `ackmark --help`. Each command's arguments, flags and \
          defaults are in `ackmark help COMMAND`, and in the manual pages that `ackmark man` \
          writes.\n\n```text\n{help}```\n"
     );

@@ -1,5 +1,5 @@
 //! The replication rules, verified: the seeded simulation, and an exhaustive search over the same
-//! machines. What they cover is in `docs/internals/testing.md`.
+//! machines. What they cover is in `ARCHITECTURE.md`.
 
 mod exhaustive;
 mod simulation;
