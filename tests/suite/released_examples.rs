@@ -21,7 +21,8 @@ fn the_workload_example_measures_two_cells() {
 
 #[test]
 fn the_comparison_example_compares_the_released_result() {
-    let (stored, mut out) = ("fixtures/releases/27354fc8/result.json.gz", Vec::new());
+    // The last release's fixture is from a debug build, which the example refuses.
+    let (stored, mut out) = ("fixtures/releases/b564ec2e/result.json.gz", Vec::new());
     compare_results::run(stored, stored, &mut out).unwrap();
     assert!(String::from_utf8(out).unwrap().contains("page-cache"));
 }
