@@ -41,6 +41,12 @@ fn a_clean_stop_leaves_no_journal_that_would_bring_a_deleted_log_back() {
     assert_eq!(on_storage(77_104_202, None).err(), None);
 }
 
+/// In this run a topic is created again between a follower's fetch and its request for offsets.
+#[test]
+fn a_follower_does_not_truncate_to_the_end_of_a_new_topic_with_the_same_name() {
+    assert_eq!(on_storage(7_310_187, None).err(), None);
+}
+
 fn on_storage(seed: u64, defect: Option<Defect>) -> Result<Stats, Failure> {
     run_on_storage(seed..seed + 1, defect)
 }

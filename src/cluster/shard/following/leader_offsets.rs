@@ -45,12 +45,13 @@ pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Op
         }
     };
     let replica = replicas.get(slot)?;
+    let offset = replica.machine.log_end_offset();
     let fetch = FollowerFetch {
         leader,
         leader_epoch: replica.machine.leader_epoch()?,
-        offset: replica.machine.log_end_offset(),
+        offset,
         durable_offset: None,
-        last_fetched_epoch: None,
+        last_fetched_epoch: replica.machine.leader_epochs().of_last_record(offset),
         log_start_offset: replica.machine.log_start_offset(),
         not_before: MonotonicTime::ZERO,
     };
@@ -100,17 +101,27 @@ impl OffsetLookup {
         self,
         found: Result<Offset, ErrorCode>,
     ) -> ControlFlow<Input, OffsetLookup> {
+        let request_leader_epoch = self.fetch.leader_epoch;
+        let failed = |error| ControlFlow::Break(Input::FetchFailed { request_leader_epoch, error });
         match (found, self.log_start_offset) {
             (Ok(start), None) => {
                 ControlFlow::Continue(OffsetLookup { log_start_offset: Some(start), ..self })
             }
+            (Ok(end), Some(_)) if self.is_of_another_topic(end) => {
+                failed(ErrorCode::UnknownTopicId)
+            }
             (Ok(log_end_offset), Some(log_start_offset)) => {
                 ControlFlow::Break(Input::LeaderOffsets { log_start_offset, log_end_offset })
             }
-            (Err(error), _) => {
-                let request_leader_epoch = self.fetch.leader_epoch;
-                ControlFlow::Break(Input::FetchFailed { request_leader_epoch, error })
-            }
+            (Err(error), _) => failed(error),
         }
+    }
+
+    /// Returns whether the leader's `log_end_offset` must be that of a new topic with the same name,
+    /// which ListOffsets cannot tell apart. A leader with a shorter log answers a fetch from an
+    /// epoch that it knows with a divergence, and not with OFFSET_OUT_OF_RANGE.
+    fn is_of_another_topic(&self, log_end_offset: Offset) -> bool {
+        let FollowerFetch { offset, leader_epoch, last_fetched_epoch, .. } = self.fetch;
+        log_end_offset < offset && last_fetched_epoch.is_some_and(|last| last <= leader_epoch)
     }
 }
