@@ -168,11 +168,15 @@ impl World<'_> {
             let brokers = &self.cluster.brokers;
             for part in kept.extract_if(.., |part| !part.is_held_by(&brokers[part.broker])) {
                 // The replica acts on the metadata that it has read, which may be a moment old.
+                // One that has read none yet dropped the records while it was stopping.
                 let views = brokers[part.broker].shards().map(|host| host.metadata());
+                let mut views: Vec<_> = views.filter_map(|view| view.partition(part.id)).collect();
+                if views.is_empty() {
+                    views.extend(self.cluster.metadata().partition(part.id));
+                }
                 let is_led = views
-                    .filter_map(|metadata| {
-                        self.cluster.index_of(metadata.partition(part.id)?.leader?)
-                    })
+                    .iter()
+                    .filter_map(|partition| self.cluster.index_of(partition.leader?))
                     .any(|leader| part.is_held_by(&brokers[leader]));
                 expect(is_led, "yields_only_to_leader", || {
                     let (broker, partition) = (brokers[part.broker].id(), part.id.partition);
