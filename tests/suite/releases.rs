@@ -333,7 +333,7 @@ fn a_released_isr_cost_is_reported_compared_and_followed() {
         for command in [
             &["report", stored][..],
             &["compare", stored, stored],
-            &["trend", stored, "--history", folder],
+            &["trend", stored, "--history", folder, "--allow", "debug-build"],
         ] {
             let output = ackmark(command);
             assert!(output.status.success(), "{command:?}: {output:?}");
