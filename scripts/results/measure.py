@@ -60,7 +60,7 @@ OUTAGE_CHART = "The long outage with and without the min-ISR gate"
 # For each command, the section that is pictured, the picture's height in pixels, and the budgets of
 # a quick and of a full run in seconds.
 CHARTS = {
-    "survey": (CHART, 640, 30, plan.SURVEY_SECONDS),
+    "survey": (CHART, 560, 30, plan.SURVEY_SECONDS),
     "isr-cost": (OUTAGE_CHART, 516, 80, plan.ISR_COST_SECONDS),
 }
 CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
