@@ -105,6 +105,18 @@ class Grid(unittest.TestCase):
         self.run_grid(stub, "--only", CACHED)
         self.assertNotIn("In the synced modes", self.page("README.md"))
 
+    def test_the_section_stays_short_if_every_ratio_is_marked(self) -> None:
+        def stub(shape: str, side: str, _: int) -> Any:
+            if (shape, side) == (MANY, "earlier"):
+                raise RunFailed("no space")
+            return 10 if side == "fast" else 200
+
+        self.warms_up.return_value = False
+        self.run_grid(stub)
+        section = self.page("docs/findings/performance.md").split("\n## ")[1]
+        self.assertEqual(section.count(")†"), 12)
+        self.assertLess(len(f"## {section}".split()), 450)
+
     def test_the_docs_are_the_same_without_an_earlier_build(self) -> None:
         def pages(has_earlier: bool) -> list[str]:
             _, output = self.run_grid(lambda *_: None)

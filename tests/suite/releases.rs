@@ -489,9 +489,7 @@ fn a_newer_format_is_refused_by_name_and_nothing_is_changed() {
         (METADATA_LOG, segment, &control[..], "control record version 99"),
         (METADATA_LOG, segment, &record[..], "metadata record of type 2, version 99"),
     ];
-    // The refusal precedes any migration, so the oldest and the newest release stand for the rest.
-    let step = if std::env::var_os("TEST_LONG").is_some() { 1 } else { RELEASES.len() - 1 };
-    for release in RELEASES.into_iter().step_by(step) {
+    for release in RELEASES {
         for (directory, file, bytes, expected) in cases {
             let folder = unpack(release, "stopped-1");
             fs::write(folder.path().join(directory).join(file), bytes).unwrap();
