@@ -10,8 +10,8 @@ use crate::studies::shared::stored::Survey;
 
 /// The factor by which an axis extends beyond its largest value, so that no point lies on the edge.
 const AXIS_MARGIN: f64 = 1.05;
-/// The largest factor by which uncertainty ranges may extend a latency axis below its lowest point.
-const RANGE_BELOW_POINTS_MAX: f64 = 2.0;
+/// The largest factor by which uncertainty ranges may extend a latency axis beyond its points.
+const RANGE_BEYOND_POINTS_MAX: f64 = 2.0;
 
 pub(crate) struct Curve {
     pub(crate) class: String,
@@ -78,9 +78,10 @@ impl Axis {
     pub(crate) fn latency(curves: &[Curve]) -> Option<Axis> {
         let points = curves.iter().flat_map(|curve| &curve.points).map(|(_, ms)| *ms);
         // A wide range would flatten the curves, so its bar ends at the axis.
-        let floor_ms = points.clone().fold(f64::MAX, f64::min) / RANGE_BELOW_POINTS_MAX;
+        let floor_ms = points.clone().fold(f64::MAX, f64::min) / RANGE_BEYOND_POINTS_MAX;
+        let ceiling_ms = points.clone().fold(0.0, f64::max) * RANGE_BEYOND_POINTS_MAX;
         let ranges = curves.iter().flat_map(|curve| &curve.ranges);
-        let ends = ranges.flat_map(|(_, (low, high))| [low.max(floor_ms), *high]);
+        let ends = ranges.flat_map(|(_, (low, high))| [low.max(floor_ms), high.min(ceiling_ms)]);
         let scale = LogScale::of(points.chain(ends).map(|ms| ms * 1e6))?;
         let ticks = scale.y_ticks(round_latency).into_iter().map(flipped).collect();
         Some(Axis {
@@ -166,4 +167,21 @@ pub(crate) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Picture> {
         }
     }
     Some(picture("Latency against load".to_owned(), &x, Axis::latency(&curves)?, &curves, marks))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_latency_axis_holds_a_narrow_range_and_cuts_a_wide_one_at_both_ends() {
+        let axis = |range: (f64, f64)| {
+            let curve = Curve::new("m0", "fsync", vec![(1.0, 5.0), (2.0, 50.0)]);
+            Axis::latency(&[Curve { ranges: vec![(2.0, range)], ..curve }]).unwrap()
+        };
+        let narrow = axis((3.0, 90.0));
+        assert!((narrow.share)(3.0) > 0.0 && (narrow.share)(90.0) < 1.0);
+        let wide = axis((1e-4, 1e8));
+        assert!((wide.share)(50.0) - (wide.share)(5.0) > 0.5);
+    }
 }
