@@ -289,8 +289,8 @@ impl Follower {
         }
         let mut next = now;
         if leader.end < local.log.log_end_offset {
-            // The leader's log is shorter than this one. That happens only after an unclean
-            // election, and committed records may be lost.
+            // The leader's log is shorter than this one, as after an unclean election, and
+            // committed records may be lost.
             self.cut(local, leader.end, out);
         } else if leader.start > local.log.log_end_offset {
             self.restart(local, leader.start, out);
