@@ -10,9 +10,9 @@ use crate::cluster::shard::slots::{Slot, Slots};
 use crate::cluster::shard::timers::Timers;
 use crate::kafka::types::MonotonicTime;
 
-/// The number of replicas that may fail to free memory before eviction gives up until the next
-/// batch of events. A replica fails if its batches are still waiting for the disk or if it holds
-/// almost no memory.
+/// The number of followers, and then of leaders, that may fail to free memory before eviction gives
+/// up on them until the next batch of events. A replica fails if its batches are still waiting for
+/// the disk or if it holds almost no memory.
 const FAILED_EVICTIONS_MAX: usize = 4;
 
 /// The totals and timers of all of a shard's replicas.
@@ -26,8 +26,9 @@ pub(in crate::cluster::shard) struct Overview {
     timers: Timers,
     /// The bytes of memory that the logs' recent batches occupy.
     memory_bytes: usize,
-    /// The replicas that hold batches in memory, in the order in which they are asked to evict.
-    evictable: VecDeque<Slot>,
+    /// The followers and the leaders that hold batches in memory, each in the order in which they
+    /// are asked to evict. A replica whose role has changed moves over after its next turn.
+    evictable: [VecDeque<Slot>; 2],
     tally: Tally,
     /// Replicas that have changed since [`Overview::tally`].
     untallied: Vec<Slot>,
@@ -88,7 +89,7 @@ impl Overview {
         let before = std::mem::replace(&mut contribution.memory_bytes, memory_bytes);
         self.memory_bytes = self.memory_bytes - before + memory_bytes;
         if memory_bytes > 0 && !std::mem::replace(&mut contribution.is_evictable, true) {
-            self.evictable.push_back(slot);
+            self.evictable[usize::from(replica.machine.is_leader())].push_back(slot);
         }
     }
 
@@ -116,7 +117,8 @@ impl Overview {
     }
 
     /// Evicts the oldest batches from the replicas' memory round robin, until together they hold at
-    /// most `bytes_max` bytes or `FAILED_EVICTIONS_MAX` attempts have freed nothing.
+    /// most `bytes_max` bytes. Followers go first, because only leaders serve fetches, and a fetch
+    /// that misses memory takes the disk's bandwidth from the writes.
     #[inline]
     pub(super) fn limit_memory<L: Log>(
         &mut self,
@@ -124,16 +126,18 @@ impl Overview {
         bytes_max: usize,
     ) {
         self.refresh(replicas);
-        let mut failed_evictions = 0;
-        while self.memory_bytes > bytes_max
-            && failed_evictions < FAILED_EVICTIONS_MAX
-            && let Some(slot) = self.evictable.pop_front()
-        {
-            let Some(replica) = replicas.get_mut(slot) else { continue };
-            replica.contribution.is_evictable = false;
-            failed_evictions += usize::from(!replica.log.forget_oldest());
-            self.update_memory(slot, replica);
-            self.touch(slot, replica);
+        for role in 0..self.evictable.len() {
+            let mut failed_evictions = 0;
+            while self.memory_bytes > bytes_max
+                && failed_evictions < FAILED_EVICTIONS_MAX
+                && let Some(slot) = self.evictable[role].pop_front()
+            {
+                let Some(replica) = replicas.get_mut(slot) else { continue };
+                replica.contribution.is_evictable = false;
+                failed_evictions += usize::from(!replica.log.forget_oldest());
+                self.update_memory(slot, replica);
+                self.touch(slot, replica);
+            }
         }
     }
 

@@ -596,6 +596,25 @@ fn all_partitions_together_take_no_more_memory_than_they_may() {
     assert_eq!(leader.host.place().remembered.get(), 4);
 }
 
+#[test]
+fn a_follower_gives_up_its_memory_before_a_leader() {
+    let mut broker = Leader::with("memory_bytes_max = \"4MiB\"\n", 2);
+    (0..3).for_each(|_| broker.produce_with(1, 0));
+    let followed = PartitionRegistration {
+        leader: Some(FOLLOWER),
+        leader_epoch: LeaderEpoch(5),
+        partition_epoch: PartitionEpoch(7),
+        ..PartitionRegistration::created(&[OWN, FOLLOWER])
+    };
+    let records = Arc::new(vec![(Offset(100), Record::Partition(id(0), followed))]);
+    broker.host.on_message(&mut broker.io, Message::Metadata(records));
+    for expected in [[3, 1], [2, 2], [1, 3], [0, 4], [0, 4]] {
+        broker.produce_with(1, 1);
+        let remembered = |number| broker.host.replicas.find(id(number)).unwrap().log.remembered;
+        assert_eq!([0, 1].map(remembered), expected);
+    }
+}
+
 /// Sessions behave as Kafka's clients expect (KIP-227).
 #[test]
 fn a_session_repeats_its_reads_until_the_client_updates_or_forgets_them() {
