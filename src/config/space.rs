@@ -78,10 +78,13 @@ impl Workload {
         let retained = self.with_expired_bytes(cell, retained);
         let ahead = match self.storage_method(cell).1 {
             Preparation::ZeroFill => 2 * segments,
-            Preparation::Fallocate | Preparation::Recycle => {
+            Preparation::Fallocate | Preparation::Recycle
+                if cell.durability.is_synced() || cell.durability.is_direct() =>
+            {
                 written.min(segments).max(RESERVED_BYTES_MIN * logs)
             }
-            Preparation::Growing => REPLICA_BYTES * logs,
+            // Logs in the page cache reserve only what the disk can spare.
+            _ => REPLICA_BYTES * logs,
         };
         written.min(retained).saturating_add(ahead)
     }

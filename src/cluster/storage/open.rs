@@ -254,6 +254,7 @@ pub(super) fn segment_spec(
         allocation_bytes_min: capacity_bytes,
         preparation,
         keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
+        reserves_whole: false,
         defers_syncs: false,
         syncs_prepared_name: true,
         write_back_pace: None,

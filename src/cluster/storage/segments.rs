@@ -159,7 +159,8 @@ impl Segments {
             if self.background.is_standalone() {
                 name_segment(&prepared.path, &segment.path)?;
             } else {
-                self.background.push(Task::Rename { from: prepared.path, segment: base_offset });
+                let (from, allowance) = (prepared.path, prepared.allowance);
+                self.background.push(Task::Rename { from, segment: base_offset, allowance });
             }
             segment.allocated_bytes = prepared.allocated_bytes;
             segment.recycled_bytes = prepared.recycled_bytes;

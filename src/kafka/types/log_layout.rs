@@ -65,8 +65,7 @@ impl Preparation {
     pub fn default_for(mode: DurabilityMode) -> Preparation {
         match mode {
             DurabilityMode::Direct => Preparation::Recycle,
-            _ if mode.is_synced() => Preparation::Fallocate,
-            _ => Preparation::Growing,
+            _ => Preparation::Fallocate,
         }
     }
 }

@@ -18,8 +18,9 @@ use super::reclaim::Reclaimer;
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::activity::DiskActivity;
 use crate::cluster::storage::disk::allocation::{PIECE_BYTES, SegmentSpec};
+use crate::cluster::storage::disk::device;
 use crate::cluster::storage::disk::faults::DiskFaults;
-use crate::cluster::storage::disk::{device, space};
+use crate::cluster::storage::disk::space::{self, Allowance};
 use crate::runtime::measure::storage::StorageCounters;
 use crate::runtime::measure::threads;
 
@@ -46,6 +47,8 @@ pub(in crate::cluster::storage) struct Prepared {
     /// The open file, with O_DIRECT if the segment settings require it.
     pub(in crate::cluster::storage) file: File,
     pub(in crate::cluster::storage) allocated_bytes: u64,
+    /// The claim on the file's space, if it was reserved under [`SegmentSpec::reserves_whole`].
+    pub(in crate::cluster::storage) allowance: Option<Allowance>,
     /// The number of leading bytes that an expired segment has already written; 0 for a new file.
     pub(in crate::cluster::storage) recycled_bytes: u64,
     /// The disk's free bytes just after a new file was created; `None` for a recycled file.
@@ -67,7 +70,14 @@ pub(in crate::cluster::storage) fn prepare(
     pause: impl FnMut() -> io::Result<()>,
 ) -> Result<Prepared, StorageError> {
     let path = prepared_path(directory);
-    let file = spec.create(&path, allocated_bytes, pause).inspect_err(|_| {
+    let created = spec.create(&path, allocated_bytes, pause).and_then(|file| {
+        let reserved = match spec.reserves_whole {
+            true => spec.reserve_extent(&file, allocated_bytes),
+            false => Ok(None),
+        };
+        Ok((file, reserved.map_err(StorageError::io("reserve the segment", &path))?))
+    });
+    let (file, allowance) = created.inspect_err(|_| {
         // Ignore a failure to remove the partial file, since recovery removes any that is left.
         let _ = fs::remove_file(&path);
     })?;
@@ -75,7 +85,7 @@ pub(in crate::cluster::storage) fn prepare(
         device::sync_directory(directory)?;
     }
     let available_bytes = space::available_bytes(&file);
-    Ok(Prepared { path, file, allocated_bytes, recycled_bytes: 0, available_bytes })
+    Ok(Prepared { path, file, allocated_bytes, allowance, recycled_bytes: 0, available_bytes })
 }
 
 /// A segment file requested ahead of the roll.

@@ -91,6 +91,7 @@ impl Spare {
             path,
             file,
             allocated_bytes,
+            allowance: None,
             recycled_bytes: written_bytes,
             available_bytes: None,
         })

@@ -54,6 +54,7 @@ pub(in crate::cluster::storage) enum Task {
     Rename {
         from: PathBuf,
         segment: Offset,
+        allowance: Option<Allowance>,
     },
     /// Extends the space reserved for a segment.
     Allocate {
@@ -216,7 +217,8 @@ impl Executor for LogFiles {
                 self.has_unsynced_directory = true;
                 self.sync_names().map(|()| Done::Unblocked)
             }
-            Task::Rename { from, segment } => {
+            Task::Rename { from, segment, allowance } => {
+                self.allowances.extend(allowance.map(|allowance| (segment, allowance)));
                 // Recovery begins at the segment with the lowest name, so the first segment's name
                 // must be durable before a later one's.
                 if self.has_unsynced_names {
@@ -325,13 +327,7 @@ impl LogFiles {
         let spec = SegmentSpec { capacity_bytes, ..self.spec };
         if !self.allowances.contains_key(&segment) {
             self.allowances
-                .extend(spec.reserve_extent(file)?.map(|allowance| (segment, allowance)));
-        }
-        // Skip fallocate if the space is already reserved: even a call with nothing to do takes the
-        // inode's lock, which holds up appends.
-        let allowance = self.allowances.get(&segment);
-        if spec.keeps_size && allowance.is_some_and(|allowance| allowance.covers(bytes)) {
-            return Ok(());
+                .extend(spec.reserve_extent(file, bytes)?.map(|allowance| (segment, allowance)));
         }
         spec.allocate(file, bytes)
     }

@@ -42,6 +42,9 @@ pub(in crate::cluster::storage) struct SegmentSpec {
     /// Whether fallocate leaves the file size unchanged. Where appends are synced it sets the size
     /// instead, so that a sync need not commit a size change.
     pub(in crate::cluster::storage) keeps_size: bool,
+    /// Whether a segment is reserved whole, by [`SegmentSpec::reserve_extent`], or not at all. This
+    /// suits the page cache, whose appends wait on the event loop for every fallocate of their file.
+    pub(in crate::cluster::storage) reserves_whole: bool,
     /// Whether rolls postpone their syncs, as in the `direct` mode. That mode leaves its appends in
     /// the device's cache, and any sync would flush all of them and delay new appends.
     pub(in crate::cluster::storage) defers_syncs: bool,
@@ -108,10 +111,11 @@ impl SegmentSpec {
         Ok(file)
     }
 
-    /// Preallocates the first `bytes` of `file`. It is no error if the file system lacks fallocate
-    /// or is nearly full, since the appends may still succeed.
+    /// Preallocates the first `bytes` of `file`, unless the log reserves only whole segments. It is
+    /// no error if the file system lacks fallocate or is nearly full, since the appends may still
+    /// succeed.
     pub(in crate::cluster::storage) fn allocate(&self, file: &File, bytes: u64) -> io::Result<()> {
-        if bytes == 0 || !space::may_reserve(file, bytes) {
+        if bytes == 0 || self.reserves_whole || !space::may_reserve(file, bytes) {
             return Ok(());
         }
         // Zero-fill keeps the size too, so that the file's size shows how far the fill got.
@@ -125,24 +129,26 @@ impl SegmentSpec {
         }
     }
 
-    /// Preallocates a segment, up to `EXTENT_BYTES_MAX`, in one piece if its appends are synced or
-    /// its write-back is paced, and if the disk can spare the space. Returns the claim on that
-    /// space, or `None` if nothing was preallocated. The file keeps its size, so recovery has no
-    /// more to scan.
+    /// Preallocates a segment that is expected to take `wanted_bytes` in one piece, if the disk can
+    /// spare the space. A synced log takes at most `EXTENT_BYTES_MAX`, and a quiet log in the page
+    /// cache takes nothing. Returns the claim on that space, or `None` if nothing was preallocated.
+    /// The file keeps its size, so recovery has no more to scan.
     ///
     /// Each step of a gradual reservation is an extent, and an ext4 inode holds only four. Further
-    /// extents need a block of their own, which every sync would have to write too. Each step also
-    /// takes the inode's lock, for which a buffered append waits on the event loop.
+    /// extents need a block of their own, which every sync would have to write too. Write-back
+    /// allocates and discards such blocks under a lock, for which a buffered append waits.
     pub(in crate::cluster::storage) fn reserve_extent(
         &self,
         file: &File,
+        wanted_bytes: u64,
     ) -> io::Result<Option<Allowance>> {
-        if (self.keeps_size && self.write_back_pace.is_none()) || self.defers_syncs {
-            return Ok(None);
-        }
-        let bytes = self.capacity_bytes.min(EXTENT_BYTES_MAX);
+        let bytes = match self.reserves_whole {
+            true if wanted_bytes > PIECE_BYTES as u64 => self.capacity_bytes,
+            false if !self.defers_syncs => self.capacity_bytes.min(EXTENT_BYTES_MAX),
+            _ => return Ok(None),
+        };
         let Some(allowance) = Allowance::take(file, bytes) else { return Ok(None) };
-        SegmentSpec { keeps_size: true, ..*self }.allocate(file, bytes)?;
+        SegmentSpec { keeps_size: true, reserves_whole: false, ..*self }.allocate(file, bytes)?;
         Ok(Some(allowance))
     }
 

@@ -70,11 +70,6 @@ impl Allowance {
         Allowance::take_from(&ALLOWED_BYTES, available_bytes(file)?, bytes)
     }
 
-    /// Returns whether the claim is for at least `bytes`.
-    pub(in crate::cluster::storage) fn covers(&self, bytes: u64) -> bool {
-        self.bytes >= bytes
-    }
-
     fn take_from(total: &'static AtomicU64, available_bytes: u64, bytes: u64) -> Option<Allowance> {
         let taken_bytes = total.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let allowance = Allowance { total, bytes };

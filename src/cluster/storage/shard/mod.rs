@@ -264,6 +264,8 @@ impl ShardStorage {
             mode == DurabilityMode::PageCache && self.config.write_back == WriteBack::Paced;
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
+            reserves_whole: !(mode.is_synced() || mode.is_direct())
+                && matches!(preparation, Preparation::Fallocate | Preparation::Recycle),
             defers_syncs: mode == DurabilityMode::Direct,
             syncs_prepared_name: !matches!(
                 mode,

@@ -112,29 +112,26 @@ fn a_group_waits_for_the_next_sync_only_on_a_route_where_syncs_overlap() {
 }
 
 #[test]
-fn a_busy_synced_or_paced_log_reserves_its_whole_first_segment_if_space_is_ample() {
+fn a_busy_log_reserves_its_whole_first_segment_by_default_if_space_is_ample() {
     use DurabilityMode::{Fsync, PageCache};
-    for (mode, is_paced, free_gib, reserved_mib) in [
-        (Fsync, false, 9_999, 4),
-        (Fsync, false, 0, 2),
-        (PageCache, false, 9_999, 2),
-        (PageCache, true, 9_999, 4),
-        (PageCache, true, 0, 2),
+    for (mode, preparation, free_gib, first_mib, reserved_mib) in [
+        (Fsync, None, 9_999, 1, 4),
+        (Fsync, None, 0, 1, 2),
+        (PageCache, None, 9_999, 0, 4),
+        (PageCache, None, 0, 0, 0),
+        (PageCache, Some(Preparation::Growing), 9_999, 0, 0),
     ] {
         with_disk(|disk| {
             disk.free_gib.set(Some(free_gib));
             let root = directory(mode).unwrap();
             let mut settings = one_log(mode);
             settings.log.segment_bytes = 4 << 20;
-            settings.storage.preparation = Some(Preparation::Fallocate);
-            if is_paced {
-                settings.storage.write_back = WriteBack::Paced;
-            }
+            settings.storage.preparation = preparation;
             let mut rig = Rig::start(root.path(), &settings);
             let mut written = fill(&mut rig, 1);
             let path = rig.replicas[0].log.segments.active().path.clone();
             let allocated_mib = || (path.metadata().unwrap().blocks() * 512) >> 20;
-            assert_eq!(allocated_mib(), 1, "{mode}");
+            assert_eq!(allocated_mib(), first_mib, "{mode}");
             while written.len() < 900 << 10 {
                 written.extend(rig.append(0, EPOCH, LARGE));
                 rig.turn([0]);
@@ -147,6 +144,45 @@ fn a_busy_synced_or_paced_log_reserves_its_whole_first_segment_if_space_is_ample
             assert!(Rig::start(root.path(), &settings).read(0).unwrap() == written);
         });
     }
+}
+
+#[test]
+fn a_page_cache_log_reserves_its_next_segment_only_if_space_is_ample() {
+    for (free_gib, reserved_mib) in [(9_999, 8), (0, 0)] {
+        with_disk(|disk| {
+            disk.free_gib.set(Some(free_gib));
+            let root = directory(DurabilityMode::PageCache).unwrap();
+            let mut settings = one_log(DurabilityMode::PageCache);
+            settings.log.segment_bytes = 8 << 20;
+            let mut rig = Rig::start(root.path(), &settings);
+            while rig.replicas[0].log.segments.list.len() == 1 {
+                rig.append(0, EPOCH, LARGE);
+                rig.turn([0]);
+                rig.settle();
+            }
+            let next = rig.replicas[0].log.segments.active().path.metadata().unwrap();
+            assert_eq!((next.blocks() * 512) >> 20, reserved_mib);
+        });
+    }
+}
+
+#[test]
+fn a_quiet_page_cache_log_reserves_nothing_after_a_restart() {
+    with_disk(|disk| {
+        disk.free_gib.set(Some(9_999));
+        let root = directory(DurabilityMode::PageCache).unwrap();
+        let mut settings = one_log(DurabilityMode::PageCache);
+        settings.log.segment_bytes = 8 << 20;
+        for _ in 0..2 {
+            let mut rig = Rig::start(root.path(), &settings);
+            rig.append(0, EPOCH, LARGE);
+            rig.turn([0]);
+            rig.settle();
+            let segment = rig.replicas[0].log.segments.active().path.metadata().unwrap();
+            assert!((1..1 << 20).contains(&(segment.blocks() * 512)), "{segment:?}");
+            rig.close();
+        }
+    });
 }
 
 #[test]
@@ -194,6 +230,7 @@ fn only_paced_write_back_gives_the_background_threads_work_between_rolls() {
         let root = directory(DurabilityMode::PageCache).unwrap();
         let mut settings = one_log(DurabilityMode::PageCache);
         (settings.log.segment_bytes, settings.storage.write_back) = (16 << 20, write_back);
+        settings.storage.preparation = Some(Preparation::Growing);
         let mut rig = Rig::start(root.path(), &settings);
         fill(&mut rig, 1);
         let mut jobs = 0;

@@ -105,11 +105,7 @@ impl BareLoad {
         PatternFile::create(Pattern {
             path: folder.join(uuid::Uuid::new_v4().to_string()),
             mode: self.mode,
-            // Prepare the file as brokers do by default.
-            preparation: match self.mode.is_synced() {
-                true => Preparation::Fallocate,
-                false => Preparation::Growing,
-            },
+            preparation: Preparation::default_for(self.mode),
             write_bytes: write_bytes as usize,
             file_bytes: bytes.next_multiple_of(write_bytes),
         })

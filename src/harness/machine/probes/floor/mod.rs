@@ -69,7 +69,7 @@ pub struct Floors {
     /// The times of a round trip to all followers at once, until the last response (R(followers) in
     /// the formulas). There are no samples if there are no followers.
     pub followers_round_trip: Samples,
-    /// The times of a pwrite(2) of one record to a growing file in the page cache (W in the
+    /// The times of a pwrite(2) that appends one record to a file in the page cache (W in the
     /// formulas).
     pub page_cache_write: Samples,
     /// The durable write times (D in the formulas), with one entry for each requested mode that

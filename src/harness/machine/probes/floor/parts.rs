@@ -70,8 +70,7 @@ pub(super) fn round_trip(settings: &FloorSettings, peers: usize) -> io::Result<S
     })
 }
 
-/// Measures appends to a file in the page cache. The file grows, as a segment does in the
-/// page-cache mode.
+/// Measures appends to a file in the page cache.
 pub(super) fn page_cache_write(
     settings: &FloorSettings,
     folder: &Path,
