@@ -12,7 +12,7 @@ use crate::kafka::types::MonotonicTime;
 
 /// The number of followers, and then of leaders, that may fail to free memory before eviction gives
 /// up on them until the next batch of events. A replica fails if its batches are still waiting for
-/// the disk or if it holds almost no memory.
+/// the disk or if it holds no more than it may keep.
 const FAILED_EVICTIONS_MAX: usize = 4;
 
 /// The totals and timers of all of a shard's replicas.
@@ -118,7 +118,8 @@ impl Overview {
 
     /// Evicts the oldest batches from the replicas' memory round robin, until together they hold at
     /// most `bytes_max` bytes. Followers go first, because only leaders serve fetches, and a fetch
-    /// that misses memory takes the disk's bandwidth from the writes.
+    /// that misses memory takes the disk's bandwidth from the writes. Each leader keeps an equal
+    /// share of half the memory, so that its turn cannot take batches that were just committed.
     #[inline]
     pub(super) fn limit_memory<L: Log>(
         &mut self,
@@ -126,7 +127,11 @@ impl Overview {
         bytes_max: usize,
     ) {
         self.refresh(replicas);
-        for role in 0..self.evictable.len() {
+        if self.memory_bytes <= bytes_max {
+            return;
+        }
+        let leader_bytes = bytes_max / 2 / self.evictable[1].len().max(1);
+        for (role, kept_bytes) in [0, leader_bytes].into_iter().enumerate() {
             let mut failed_evictions = 0;
             while self.memory_bytes > bytes_max
                 && failed_evictions < FAILED_EVICTIONS_MAX
@@ -134,7 +139,8 @@ impl Overview {
             {
                 let Some(replica) = replicas.get_mut(slot) else { continue };
                 replica.contribution.is_evictable = false;
-                failed_evictions += usize::from(!replica.log.forget_oldest());
+                let has_spare = replica.contribution.memory_bytes > kept_bytes;
+                failed_evictions += usize::from(!(has_spare && replica.log.forget_oldest()));
                 self.update_memory(slot, replica);
                 self.touch(slot, replica);
             }

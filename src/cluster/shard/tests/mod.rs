@@ -597,6 +597,16 @@ fn all_partitions_together_take_no_more_memory_than_they_may() {
 }
 
 #[test]
+fn a_leader_keeps_its_share_of_the_memory_beside_a_busier_one() {
+    let mut leader = Leader::with("memory_bytes_max = \"8MiB\"\n", 2);
+    for (partition, batches) in [(0, 5), (1, 20)] {
+        (0..batches).for_each(|_| leader.produce_with(1, partition));
+    }
+    let remembered = |number| leader.host.replicas.find(id(number)).unwrap().log.remembered;
+    assert_eq!([0, 1].map(remembered), [2, 6]);
+}
+
+#[test]
 fn a_follower_gives_up_its_memory_before_a_leader() {
     let mut broker = Leader::with("memory_bytes_max = \"4MiB\"\n", 2);
     (0..3).for_each(|_| broker.produce_with(1, 0));

@@ -608,8 +608,8 @@ impl Tail {
     }
 
     /// Returns a chunk of at least `length` bytes, reusing an evicted one that no reader refers to.
-    /// A new chunk is half as large as the whole tail, within the limits on chunk size, so chunks
-    /// stay small for partitions that are seldom written, and while memory is short.
+    /// A new chunk is a quarter of the whole tail, within the limits on chunk size. Chunks thus stay
+    /// small for partitions that are seldom written, and one eviction leaves most of the tail.
     fn take_chunk(&mut self, length: usize) -> TailChunk {
         if length <= self.chunk_bytes
             && let Some(at) = self.retired.iter_mut().position(|chunk| chunk.memory.recycle())
@@ -619,7 +619,7 @@ impl Tail {
             chunk.group_start = 0;
             return chunk;
         }
-        let grown = (self.held_bytes / 2).clamp(CHUNK_BYTES_MIN, self.chunk_bytes);
+        let grown = (self.held_bytes / 4).clamp(CHUNK_BYTES_MIN, self.chunk_bytes);
         self.new_chunk(length.max(grown))
     }
 
