@@ -1,7 +1,7 @@
 //! Closes logs cleanly, so that the next start need not scan them.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
+use std::{fs, thread};
 
 use crate::kafka::types::{Preparation, StoredFile};
 use crate::runtime::engine::Io;
@@ -70,6 +70,10 @@ impl PartitionLog {
             let finished = self.finish_background();
             self.health.close();
             return finished.and_then(|()| home.close());
+        }
+        if let Some(Ok(unused)) = self.segments.order.take().and_then(|order| order.take()) {
+            // A failure only wastes the file's reserved space until the next start removes it.
+            let _ = fs::remove_file(unused.path);
         }
         let stored = self.finish_background().and_then(|()| self.checkpoint(true));
         let settled = stored.and_then(|()| self.mark_clean());

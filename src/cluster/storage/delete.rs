@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
+use super::background::preparer::PREPARED_SUFFIX;
 use super::disk::allocation::release_reservation;
 use super::disk::{device, space};
 use super::format::checkpoint::TEMPORARY_SUFFIX;
@@ -44,8 +45,12 @@ pub(super) fn remove_log(directory: &Path) -> Result<(), StorageError> {
 /// Frees the disk space that a killed process preallocated for a log that will not be opened.
 /// Errors are ignored, since they only waste that space.
 pub(crate) fn release_reservations(directory: &Path) {
-    for segment in list_segments(directory).unwrap_or_default() {
-        if let Ok(file) = device::open_segment(&segment_path(directory, segment), false, false) {
+    let segments = list_segments(directory).unwrap_or_default().into_iter();
+    let names = list_names(directory).unwrap_or_default().into_iter();
+    let prepared = names.filter(|name| name.ends_with(PREPARED_SUFFIX));
+    let prepared = prepared.map(|name| directory.join(name));
+    for path in segments.map(|segment| segment_path(directory, segment)).chain(prepared) {
+        if let Ok(file) = device::open_segment(&path, false, false) {
             let _ = release_reservation(&file);
         }
     }

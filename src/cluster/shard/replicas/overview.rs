@@ -12,8 +12,11 @@ use crate::kafka::types::MonotonicTime;
 
 /// The number of followers, and then of leaders, that may fail to free memory before eviction gives
 /// up on them until the next batch of events. A replica fails if its batches are still waiting for
-/// the disk or if it holds no more than it may keep.
+/// the disk or if it holds almost no memory.
 const FAILED_EVICTIONS_MAX: usize = 4;
+/// The number of consecutive replicas within their share of the memory after which eviction gives
+/// up in the same way.
+const SPARED_MAX: usize = 32;
 
 /// The totals and timers of all of a shard's replicas.
 #[derive(Default)]
@@ -88,7 +91,13 @@ impl Overview {
         let (contribution, memory_bytes) = (&mut replica.contribution, replica.log.memory_bytes());
         let before = std::mem::replace(&mut contribution.memory_bytes, memory_bytes);
         self.memory_bytes = self.memory_bytes - before + memory_bytes;
-        if memory_bytes > 0 && !std::mem::replace(&mut contribution.is_evictable, true) {
+        self.enqueue(slot, replica);
+    }
+
+    /// Queues the replica for eviction, if it holds memory and is not queued yet.
+    fn enqueue<L>(&mut self, slot: Slot, replica: &mut Replica<L>) {
+        let Contribution { memory_bytes, is_evictable, .. } = &mut replica.contribution;
+        if *memory_bytes > 0 && !std::mem::replace(is_evictable, true) {
             self.evictable[usize::from(replica.machine.is_leader())].push_back(slot);
         }
     }
@@ -117,9 +126,11 @@ impl Overview {
     }
 
     /// Evicts the oldest batches from the replicas' memory round robin, until together they hold at
-    /// most `bytes_max` bytes. Followers go first, because only leaders serve fetches, and a fetch
-    /// that misses memory takes the disk's bandwidth from the writes. Each leader keeps an equal
-    /// share of half the memory, so that its turn cannot take batches that were just committed.
+    /// most `bytes_max` bytes.
+    ///
+    /// Followers go first, because only leaders serve fetches, and a fetch that misses memory takes
+    /// the disk's bandwidth from the writes. The leaders may keep equal shares of half the memory,
+    /// for their consumers. The followers may keep shares of a quarter, for a failover.
     #[inline]
     pub(super) fn limit_memory<L: Log>(
         &mut self,
@@ -130,17 +141,23 @@ impl Overview {
         if self.memory_bytes <= bytes_max {
             return;
         }
-        let leader_bytes = bytes_max / 2 / self.evictable[1].len().max(1);
-        for (role, kept_bytes) in [0, leader_bytes].into_iter().enumerate() {
-            let mut failed_evictions = 0;
+        for (role, kept_bytes) in [bytes_max / 4, bytes_max / 2].into_iter().enumerate() {
+            let share_bytes = kept_bytes / self.evictable[role].len().max(1);
+            let (mut failed_evictions, mut spared) = (0, 0);
             while self.memory_bytes > bytes_max
                 && failed_evictions < FAILED_EVICTIONS_MAX
+                && spared < SPARED_MAX.min(self.evictable[role].len())
                 && let Some(slot) = self.evictable[role].pop_front()
             {
                 let Some(replica) = replicas.get_mut(slot) else { continue };
                 replica.contribution.is_evictable = false;
-                let has_spare = replica.contribution.memory_bytes > kept_bytes;
-                failed_evictions += usize::from(!(has_spare && replica.log.forget_oldest()));
+                if replica.contribution.memory_bytes <= share_bytes {
+                    spared += 1;
+                    self.enqueue(slot, replica);
+                    continue;
+                }
+                spared = 0;
+                failed_evictions += usize::from(!replica.log.forget_oldest());
                 self.update_memory(slot, replica);
                 self.touch(slot, replica);
             }

@@ -607,7 +607,7 @@ fn a_leader_keeps_its_share_of_the_memory_beside_a_busier_one() {
 }
 
 #[test]
-fn a_follower_gives_up_its_memory_before_a_leader() {
+fn a_follower_gives_up_its_memory_before_a_leader_but_keeps_its_share() {
     let mut broker = Leader::with("memory_bytes_max = \"4MiB\"\n", 2);
     (0..3).for_each(|_| broker.produce_with(1, 0));
     let followed = PartitionRegistration {
@@ -618,7 +618,7 @@ fn a_follower_gives_up_its_memory_before_a_leader() {
     };
     let records = Arc::new(vec![(Offset(100), Record::Partition(id(0), followed))]);
     broker.host.on_message(&mut broker.io, Message::Metadata(records));
-    for expected in [[3, 1], [2, 2], [1, 3], [0, 4], [0, 4]] {
+    for expected in [[3, 1], [2, 2], [1, 3], [1, 3], [1, 3]] {
         broker.produce_with(1, 1);
         let remembered = |number| broker.host.replicas.find(id(number)).unwrap().log.remembered;
         assert_eq!([0, 1].map(remembered), expected);

@@ -167,6 +167,37 @@ fn a_page_cache_log_reserves_its_next_segment_only_if_space_is_ample() {
 }
 
 #[test]
+fn a_stopped_or_stray_page_cache_log_keeps_no_reservation() {
+    for is_killed in [false, true] {
+        with_disk(|disk| {
+            disk.free_gib.set(Some(9_999));
+            let root = directory(DurabilityMode::PageCache).unwrap();
+            let mut settings = one_log(DurabilityMode::PageCache);
+            settings.log.segment_bytes = 8 << 20;
+            let mut rig = Rig::start(root.path(), &settings);
+            while rig.replicas[0].log.segments.active().end_position < 5 << 20 {
+                rig.append(0, EPOCH, LARGE);
+                rig.turn([0]);
+                rig.settle();
+            }
+            let log = rig.replicas[0].log.directory().to_owned();
+            let allocated_mib = || {
+                let files = log.read_dir().unwrap().map(|file| file.unwrap().metadata().unwrap());
+                files.map(|file| file.blocks() * 512).sum::<u64>() >> 20
+            };
+            assert_eq!(allocated_mib(), 16);
+            if is_killed {
+                drop(rig);
+                crate::cluster::storage::release_reservations(&log);
+            } else {
+                rig.close();
+            }
+            assert_eq!(allocated_mib(), 5, "killed: {is_killed}");
+        });
+    }
+}
+
+#[test]
 fn a_quiet_page_cache_log_reserves_nothing_after_a_restart() {
     with_disk(|disk| {
         disk.free_gib.set(Some(9_999));
